@@ -46,7 +46,7 @@ pub fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, 
     let name = params.required_text("name")?;
     let templates = "it must be one of diskless, drbd, ext, file, plain, rbd, sharedfile";
     let template = params.parsed("disk_template", templates, |name| DiskTemplate::parse(name.as_str()?))?;
-    let template = template.unwrap_or(DiskTemplate::File);
+    let template = template.unwrap_or(DiskTemplate::FALLBACK);
     // Clients send disks with the template diskless too, and Ganeti creates none.
     let disks = Some(disks(params)?).filter(|_| template.has_disks()).unwrap_or_default();
     let nics = nics(params, cluster)?;

@@ -3,6 +3,7 @@
 
 mod change;
 mod limits;
+mod suggestions;
 #[cfg(test)]
 mod tests;
 

@@ -3,7 +3,6 @@
 use muster_core::{
     cloud_init::SshKey,
     disk_template::DiskTemplate,
-    ipolicy::Limit,
     ops::{self, Operation as _},
     params::{BeParams, HvParams, NicParams},
     storage::KINDS,
@@ -23,19 +22,6 @@ use crate::{
     answer::Refusal,
     console::{request::PageRequest, ui::Tab},
 };
-
-/// Enough for common cloud images, which the built-in 128 MiB are not.
-const MEMORY_MIB_DEFAULT: u64 = 1024;
-const DISK_MIB_DEFAULT: u64 = 10 * 1024;
-/// In the order of preference: those that survive the loss of a node come first.
-const TEMPLATES: [DiskTemplate; 6] = [
-    DiskTemplate::Rbd,
-    DiskTemplate::Ext,
-    DiskTemplate::Mirror,
-    DiskTemplate::Plain,
-    DiskTemplate::File,
-    DiskTemplate::SharedFile,
-];
 
 pub(super) const TEMPLATE: Field = optional(
     "template",
@@ -142,34 +128,15 @@ pub(super) async fn defaults(form: &PageRequest) -> Result<Placeholders, Refusal
         .collect())
 }
 
-/// Returns memory, vCPUs and disk size: the cluster's own defaults, or else the policy's standard instance, within the
-/// policy's first range.
 fn default_sizes(cluster: &v1::ClusterInfo, image_mib: u64) -> [u64; 3] {
-    let policy = policy(&cluster.ipolicy);
-    let size = |limit: Limit, parameter: Option<&str>, fallback: u64| {
-        let set =
-            cluster.be_params.iter().find(|it| Some(it.name.as_str()) == parameter && it.source == "cluster");
-        let standard = policy.std.get(&limit).copied().filter(|value| *value > 0);
-        let value = set.and_then(|it| it.value.parse().ok()).or(standard).unwrap_or(fallback);
-        let Some(range) = policy.bounds.first() else { return value };
-        value.max(*range.min.get(&limit).unwrap_or(&0)).min(*range.max.get(&limit).unwrap_or(&u64::MAX))
+    let cluster_sets = |name: &str| {
+        cluster.be_params.iter().find(|it| it.name == name && it.source == "cluster")?.value.parse().ok()
     };
-    [
-        size(Limit::MemorySize, Some("maxmem"), MEMORY_MIB_DEFAULT),
-        size(Limit::CpuCount, Some("vcpus"), 1),
-        size(Limit::DiskSize, None, DISK_MIB_DEFAULT).max(image_mib),
-    ]
+    policy(&cluster.ipolicy).suggested_sizes(cluster_sets, image_mib)
 }
 
 fn default_template(cluster: &v1::ClusterInfo) -> DiskTemplate {
-    let allowed = policy(&cluster.ipolicy).disk_templates;
-    let is_usable = |template: &DiskTemplate| {
-        let name = template.ganeti_name().to_owned();
-        cluster.disk_templates.contains(&name)
-            && allowed.as_ref().is_none_or(|allowed| allowed.contains(&name))
-            && (cluster.nodes > 1 || !template.has_copies())
-    };
-    TEMPLATES.into_iter().find(is_usable).unwrap_or(DiskTemplate::File)
+    policy(&cluster.ipolicy).suggested_template(&cluster.disk_templates, cluster.nodes)
 }
 
 async fn template_of_pool(form: &PageRequest, name: &str) -> Option<DiskTemplate> {
@@ -222,7 +189,7 @@ fn creation(form: &PageRequest) -> Result<v1::InstanceAdd, Refusal> {
 
 #[cfg(test)]
 mod tests {
-    use muster_core::params::Overrides;
+    use muster_core::{ipolicy::Limit, params::Overrides};
     use muster_proto::convert::query::cluster_info;
 
     use super::*;
