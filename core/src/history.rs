@@ -103,6 +103,7 @@ pub struct HookRun {
     pub op_id: &'static str,
     /// What the operation was about.
     pub target: String,
+    pub dry_run: bool,
     pub phase: HookPhase,
     pub node: NodeName,
     /// For example `node-add-pre.d`.
@@ -223,6 +224,7 @@ impl<'a> Rows<'a> {
             time_ms,
             op_id: self.job.submission.op.row().op_id,
             target: self.job.submission.op.target(),
+            dry_run: self.job.submission.dry_run,
             phase: HookPhase::of_directory(directory).map_or(self.phase, |(_, phase)| phase),
             node: node.clone(),
             directory: directory.to_owned(),

@@ -14,8 +14,7 @@ const PART_WIDTH: usize = 32;
 /// The line of a job that begins.
 pub fn start_line(job: &Job) -> String {
     let verb = if job.started_ms.is_some() { "started" } else { "did not start" };
-    let dry = if job.submission.dry_run { ", dry run" } else { "" };
-    format!("job {}: {} {verb}, requested by {}{dry}", job.id(), job.summary(), job.submission.user)
+    format!("job {}: {} {verb}, requested by {}", job.id(), job.summary(), job.submission.user)
 }
 
 /// The lines that say where a job's time went; parts that it did not come to are left out.

@@ -103,6 +103,14 @@ pub fn output_suffix(output: &str) -> String {
     if output.is_empty() { String::new() } else { format!("{OUTPUT_MARKER}{output}") }
 }
 
+/// The mark that follows a dry run's name wherever people read it.
+pub const DRY_RUN_MARK: &str = "(dry run)";
+
+/// Appends [`DRY_RUN_MARK`] to the name of a job that is a dry run.
+pub fn mark_dry_run(name: &str, dry_run: bool) -> String {
+    if dry_run { format!("{name} {DRY_RUN_MARK}") } else { name.to_owned() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7397,6 +7397,9 @@ pub struct HookRun {
     pub detail: ::prost::alloc::string::String,
     #[prost(uint64, optional, tag = "11")]
     pub duration_ms: ::core::option::Option<u64>,
+    /// Whether the job was a dry run. The script itself ran.
+    #[prost(bool, tag = "12")]
+    pub dry_run: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListHookCasesRequest {

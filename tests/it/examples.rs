@@ -138,6 +138,9 @@ fn a_cluster_runs_them() {
     wait_for("the job is told", || log().contains("target=web1"));
     assert!(log().contains("op=OP_INSTANCE_ADD target=db1 status=error"), "{}", log());
     assert!(log().contains("op=OP_INSTANCE_ADD target=web1 status=success"), "{}", log());
+    assert!(!log().contains("dry_run"), "{}", log());
+    cluster.ok("instance remove --dry-run --reason check web1");
+    assert!(log().ends_with("reason=\"check\" dry_run=yes\n"), "{}", log());
     // Scripts of both versions are there on purpose.
     cluster.ok("cluster verify").does_not_say("ENODEHOOKS");
     cluster.ok("cluster modify --hooks-version 2");

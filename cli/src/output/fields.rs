@@ -6,6 +6,7 @@ use muster_client::{
     fields::{self as shared, Context, Kind},
     filter::{self, Filter},
 };
+use muster_core::text::DRY_RUN_MARK;
 use serde_json::Value as Json;
 
 pub(crate) use super::value::Value;
@@ -145,6 +146,8 @@ pub(crate) struct Selection<T: 'static> {
     filters: Vec<Filter>,
     /// The fields that the filters may read.
     all: &'static [Field<T>],
+    /// The field `dry_run` of a default listing that has one. Its rows end with a mark.
+    dry_run: Option<&'static Field<T>>,
 }
 
 enum Form {
@@ -185,7 +188,10 @@ pub(crate) fn select<T>(
             fields.push(known);
         }
     }
-    Selection { fields, form, units: flags.units, filters: Vec::new(), all }.narrowed(flags.filter.as_slice())
+    let has_defaults = flags.output.as_ref().is_none_or(|output| output.starts_with('+'));
+    let dry_run = all.iter().find(|field| has_defaults && field.name == "dry_run");
+    Selection { fields, form, units: flags.units, filters: Vec::new(), all, dry_run }
+        .narrowed(flags.filter.as_slice())
 }
 
 /// Finds a field by its name.
@@ -288,13 +294,15 @@ impl<T> Selection<T> {
         if headers {
             table.titles(self.fields.iter().map(|field| field.title));
         }
-        let mut right = vec![false; self.fields.len()];
+        let mut right = vec![false; self.fields.len() + 1];
         for row in rows {
             let values: Vec<Value> = self.fields.iter().map(|field| field.value(row)).collect();
             for (right, value) in right.iter_mut().zip(&values) {
                 *right |= value.on_the_right();
             }
-            table.row(values.iter().map(|value| self.cell(value, Value::for_people)));
+            let is_dry_run = self.dry_run.is_some_and(|field| field.value(row) == Value::Bool(true));
+            let mark = is_dry_run.then(|| DRY_RUN_MARK.to_owned());
+            table.row(values.iter().map(|value| self.cell(value, Value::for_people)).chain(mark));
         }
         table.render(&right)
     }

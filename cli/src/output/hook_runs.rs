@@ -29,6 +29,7 @@ pub(crate) const FIELDS: &[Field<HookRun>] = &[
     field("outcome", "Outcome", |run: &HookRun| Value::text(&run.outcome)),
     field("detail", "Detail", |run: &HookRun| Value::text(&run.detail)),
     field("duration", "Duration", |run: &HookRun| Value::optional(run.duration_ms, Value::Span)),
+    field("dry_run", "DryRun", |run: &HookRun| Value::Bool(run.dry_run)),
 ];
 
 fn phase(phase: HookPhase) -> &'static str {
@@ -126,6 +127,7 @@ mod tests {
     #[test]
     fn rows_of_a_history() {
         let run = HookRun {
+            dry_run: false,
             job_id: 7,
             time_ms: 0,
             op_id: "OP_ADD_NODE".to_owned(),

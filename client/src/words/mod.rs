@@ -17,6 +17,11 @@ pub fn is_deferred(job: &muster_proto::v1::Job) -> bool {
     job.phase == "deferred"
 }
 
+/// Returns a job's title, marked if it is a dry run.
+pub fn job_title(job: &muster_proto::v1::Job) -> String {
+    muster_core::text::mark_dry_run(&job.title, job.dry_run)
+}
+
 /// A job's status; a contract.
 pub fn status(status: JobStatus) -> &'static str {
     match status {

@@ -16,7 +16,7 @@ use crate::{
     locks::Locks,
     names::NodeName,
     ops::{Op, Prepared, SubmitContext, examples},
-    text::duration,
+    text::{duration, mark_dry_run},
 };
 
 /// Longest log of a job in lines; later ones are dropped, and the last line says so.
@@ -538,9 +538,10 @@ impl Job {
         Outcome::Error(JobError { kind: ErrorKind::Interrupted, message, objections: Vec::new() })
     }
 
-    /// For example `INSTANCE_START(web1)`.
+    /// For example `INSTANCE_START(web1)`, marked if it is a dry run.
     pub fn summary(&self) -> String {
-        self.submission.op.row().summary(&self.submission.op.target())
+        let Submission { op, dry_run, .. } = &self.submission;
+        mark_dry_run(&op.row().summary(&op.target()), *dry_run)
     }
 
     /// Logs a text unless the log has it already. A job with several rounds would repeat it in each.

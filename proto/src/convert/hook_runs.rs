@@ -15,6 +15,7 @@ impl From<HookRun> for v1::HookRun {
             time_ms: run.time_ms,
             op_id: run.op_id.to_owned(),
             target: run.target,
+            dry_run: run.dry_run,
             phase: v1::HookPhase::from(run.phase).into(),
             node: run.node.to_string(),
             directory: run.directory,

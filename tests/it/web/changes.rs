@@ -3,8 +3,8 @@
 use muster_proto::v1::JobStatus;
 use serde_json::{Value, json};
 
-use super::{Web, job_of, send, serve};
-use crate::cluster::Cluster;
+use super::{Web, job_of, pages, send, serve};
+use crate::cluster::{Cluster, wait_for};
 
 fn get(web: &Web, path: &str, body: &Value) -> Value {
     let (status, text) = send(web, "GET", path, body);
@@ -60,6 +60,30 @@ fn a_refused_reinstallation_changes_nothing() {
         .map(|job| job.op_id)
         .collect();
     assert_eq!(real, ["OP_INSTANCE_SHUTDOWN", "OP_INSTANCE_REINSTALL", "OP_INSTANCE_START"]);
+}
+
+#[test]
+fn a_dry_run_is_marked_wherever_its_job_is_shown() {
+    let cluster = Cluster::up(1);
+    cluster.script(1, "global-pre.d", "10-allow", "exit 0");
+    cluster.ok("instance add -t diskless -n node1 -o none web1");
+    let id = cluster.job_end(cluster.submit("instance remove --dry-run web1")).id;
+    for listing in ["job list", "hooks history"] {
+        let text = cluster.ok(listing).says(&["INSTANCE_ADD", "INSTANCE_REMOVE"]).stdout;
+        assert!(text.lines().all(|line| line.contains("REMOVE") == line.ends_with(" (dry run)")), "{text}");
+    }
+    cluster.ok(&format!("job info {id}")).says(&["dry run"]);
+    assert_eq!(
+        cluster.ok(&format!("job list --no-headers -o summary {id}")).stdout,
+        "INSTANCE_REMOVE(web1)\n"
+    );
+    wait_for("the log line", || cluster.log("master").contains("REMOVE(web1) (dry run) ended: success"));
+    let web = serve(&cluster, "");
+    assert_eq!(get(&web, &format!("/2/jobs/{id}"), &Value::Null)["summary"][0], "removal of web1 (dry run)");
+    for path in ["jobs", &format!("jobs/{id}"), "instances/web1", "hooks/runs"] {
+        let page = || pages(&web, "reader", &[json!([format!("/console/{path}")])]).remove(0).1;
+        wait_for(path, || page().contains("web1 (dry run)"));
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The remote API's job resources, including waiting for a job to change.
 
-use muster_client::ask as ask_master;
+use muster_client::{ask as ask_master, words::job_title};
 use muster_proto::v1::{
     CancelJobRequest, ErrorKind, FollowJobRequest, GetJobRequest, InstanceRebuild, Job, JobStatus,
     ListJobsRequest, operation::Operation,
@@ -122,7 +122,7 @@ fn shown(job: &Job) -> Value {
     }
     let priority = job.priority;
     json!({
-        "id": job.id, "status": status(job), "summary": [job.title], "ops": [operation],
+        "id": job.id, "status": status(job), "summary": [job_title(job)], "ops": [operation],
         "opstatus": [status(job)], "opresult": [result], "oplog": [log(job, 0)],
         "received_ts": moment(Some(job.submitted_ms)), "start_ts": moment(job.started_ms), "end_ts": moment(job.ended_ms),
         "opstart": [moment(job.started_ms)], "opexec": [moment(job.started_ms)], "opend": [moment(job.ended_ms)],

@@ -7,6 +7,7 @@ use muster_client::words::{
     skip_reason,
     text::{counted, duration, visible_line},
 };
+use muster_core::text::mark_dry_run;
 use muster_proto::v1::{HookDirectory, ListHookRunsRequest, ListHookRunsResponse, NodeHooks};
 
 use crate::console::{
@@ -150,7 +151,7 @@ fn run_rows(found: &ListHookRunsResponse) -> Markup {
         html! { code .name { (visible_line(&run.directory)) @if let Some(script) = &run.script { "/" wbr; (visible_line(script)) } } },
         badge(mood(&run.outcome), &run.outcome),
         link("nodes", &run.node),
-        html! { (link("jobs", &run.job_id.to_string())) " " (name(&run.target)) },
+        html! { (link("jobs", &run.job_id.to_string())) " " (name(mark_dry_run(&run.target, run.dry_run))) },
         moment(run.time_ms),
         name(run.duration_ms.map(duration).unwrap_or_default()),
         message(if run.outcome == "ok" { "" } else { &run.detail }),

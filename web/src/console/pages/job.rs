@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use muster_client::words::{
     denial::place_text,
-    error_kind, is_deferred, level,
+    error_kind, is_deferred, job_title, level,
     scripts::{merged, outcome_text},
     text::{captured, duration, visible_line},
 };
@@ -36,13 +36,13 @@ pub(super) async fn page(visit: &PageRequest, id: &str) -> Result<Page, Refusal>
         ("facts", html! { h2 { "Details" } (about(&job)) }),
         ("log", log(&job)),
     ];
-    Ok(Page::live(capitalized(&job.title), Tab::JOBS, parts))
+    Ok(Page::live(capitalized(&job_title(&job)), Tab::JOBS, parts))
 }
 
 pub(super) async fn cancel_page(visit: &PageRequest, id: &str) -> Result<Page, Refusal> {
     let job = visit.data.job(id).await?;
     let content = html! {
-        h1 { "Cancel job " (id) ": " (job.title) }
+        h1 { "Cancel job " (id) ": " (job_title(&job)) }
         (message(&sentence(&job)))
         form .card method="post" action={ "/console/jobs/" (job.id) "/cancel" } {
             p { "A running job stops at its next safe point, and its changes are undone." }
@@ -64,7 +64,7 @@ fn state(visit: &PageRequest, job: &Job) -> Markup {
     let id = job.id;
     html! {
         div .title {
-            h1 { (capitalized(&job.title)) @if job.dry_run { " (dry run)" } }
+            h1 { (capitalized(&job_title(job))) }
             (outcome(job))
         }
         @if !job.parameters.is_empty() { p { "Requested: " (visible_line(&job.parameters)) } }

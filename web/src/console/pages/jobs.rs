@@ -1,7 +1,7 @@
 //! Lists of jobs: all of them, those of one batch, and those that a hook has deferred.
 
 use maud::{Markup, html};
-use muster_client::words::{is_deferred, status, text::counted};
+use muster_client::words::{is_deferred, job_title, status, text::counted};
 use muster_proto::v1::{FindJobsRequest, Job, JobStatus};
 
 use super::job_status::{buttons, is_going, outcome, script_words, sentence, who};
@@ -37,7 +37,7 @@ const LIST: List<'static, Job> = List {
         format!(
             "{} {} {} {} {} {}",
             job.id,
-            job.title,
+            job_title(job),
             status(job.status()),
             job.user,
             job.reason,
@@ -65,7 +65,8 @@ const DEFERRED: List<'static, Job> = List {
 };
 
 fn job_link(job: &Job) -> Markup {
-    html! { span .name { span .more { (job.id) } " " a href={ "/console/jobs/" (job.id) } { (capitalized(&job.title)) } } }
+    let title = capitalized(&job_title(job));
+    html! { span .name { span .more { (job.id) } " " a href={ "/console/jobs/" (job.id) } { (title) } } }
 }
 
 fn details(job: &Job) -> Markup {
