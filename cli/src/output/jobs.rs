@@ -5,7 +5,7 @@ use muster_proto::v1::{Dependency, Job, LogLine};
 use serde_json::{Value as Json, json};
 
 use super::{
-    denial::blocked_text,
+    denial::{blocked_text, full_log_line, full_message},
     fields::{Field, Value, alias, extra, field, whole_object},
     scripts::{objection_json, report_json},
     text::{rfc3339, visible},
@@ -80,13 +80,16 @@ pub(crate) const FIELDS: &[Field<Job>] = &[
     extra("opend", "OpCode_end", |job: &Job| only(job.ended_ms.map(rfc3339).into()))
         .about(Kind::Other, "end_ts as a list"),
     extra("opresult", "OpCode_result", |job: &Job| {
-        only(job.error.as_ref().map_or_else(|| json!(job.result), |error| json!(error.message)))
+        only(job.error.as_ref().map_or_else(|| json!(job.result), |error| json!(full_message(error))))
     })
     .needs_context()
     .about(Kind::Other, "Its result or error message, as a list"),
-    extra("oplog", "OpCode_log", |job: &Job| only(job.log.iter().map(log_json).collect()))
-        .needs_context()
-        .about(Kind::Other, "Its log, as a list"),
+    extra("oplog", "OpCode_log", |job: &Job| {
+        let full = |line| log_json(&LogLine { text: full_log_line(job, line), ..line.clone() });
+        only(job.log.iter().map(full).collect())
+    })
+    .needs_context()
+    .about(Kind::Other, "Its log, as a list"),
 ];
 
 fn deferral(job: &Job) -> Value {

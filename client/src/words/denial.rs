@@ -2,7 +2,9 @@
 //! script's output.
 
 use muster_core::ops::{ROWS, Row};
-use muster_proto::v1::{BlockedCall, Captured, ErrorKind, Job, JobStatus, Objection, ScriptResult};
+use muster_proto::v1::{
+    BlockedCall, Captured, ErrorKind, Job, JobError, JobStatus, LogLevel, LogLine, Objection, ScriptResult,
+};
 
 use super::{
     grouping::{by_cause, by_key, distinct, masked},
@@ -47,6 +49,20 @@ pub fn end_texts(jobs: &[Job]) -> String {
 pub fn end_without_title(job: &Job) -> String {
     let (verdict, cause) = verdict_and_cause(job);
     verdict.with_cause(&cause)
+}
+
+/// Returns an error's message, followed by the node, script and output of each objection.
+pub fn full_message(error: &JobError) -> String {
+    let objections: String = merged(&error.objections).iter().map(objection_text).collect();
+    format!("{}\n{objections}", error.message).trim_end().to_owned()
+}
+
+/// Returns a line of a job's log. The line with the job's error gets its [`full_message`].
+pub fn full_log_line(job: &Job, line: &LogLine) -> String {
+    let error = job.error.as_ref().filter(|_| line.level() == LogLevel::Error);
+    let expand =
+        |error: &JobError| Some(line.text.strip_suffix(&error.message)?.to_owned() + &full_message(error));
+    error.and_then(expand).unwrap_or_else(|| line.text.clone())
 }
 
 /// The way in which a job did not succeed.
@@ -245,7 +261,7 @@ pub fn place_text(step: &str, node: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use muster_proto::v1::{FailedUndo, JobError, script_outcome::Kind};
+    use muster_proto::v1::{FailedUndo, script_outcome::Kind};
 
     use super::{
         super::examples::{denied, script},

@@ -87,6 +87,27 @@ fn a_dry_run_is_marked_wherever_its_job_is_shown() {
 }
 
 #[test]
+fn a_denial_has_its_node_script_and_output_in_every_interface() {
+    let cluster = Cluster::up(2);
+    cluster.os(2, "noop", "exit 0");
+    cluster.ok("instance add -t file -s 16M -n node2 -o noop web1");
+    cluster.script(2, "instance-shutdown-pre.d", "10-freeze", "echo change freeze; echo ask ops >&2; exit 1");
+    let (web, parts) = (serve(&cluster, ""), ["node2", "10-freeze", "change freeze", "ask ops"]);
+    for (method, verb) in [("PUT", "shutdown"), ("PUT", "shutdown?dry-run=1")] {
+        let id = job_of(&cluster, &send(&web, method, &format!("/2/instances/web1/{verb}"), &Value::Null)).id;
+        let job = get(&web, &format!("/2/jobs/{id}"), &Value::Null);
+        assert_eq!(job["opresult"][0][0], "OpExecError");
+        let page = pages(&web, "reader", &[json!([format!("/console/jobs/{id}")])]).remove(0).1;
+        for text in [job["opresult"].to_string(), job["oplog"].to_string(), page] {
+            assert!(parts.iter().all(|part| text.contains(part)), "{verb}: {text}");
+        }
+        for command in ["info", "watch", "list -o opresult", "list -o oplog"] {
+            cluster.gnt(&format!("job {command} {id}")).says(&parts);
+        }
+    }
+}
+
+#[test]
 fn replace_auto_replaces_only_faulty_replicas() {
     let cluster = Cluster::up(2);
     cluster.ok("instance add -t mirror -s 16M -n node1:node2 -o none --no-start healthy");

@@ -1,6 +1,12 @@
 //! The remote API's job resources, including waiting for a job to change.
 
-use muster_client::{ask as ask_master, words::job_title};
+use muster_client::{
+    ask as ask_master,
+    words::{
+        denial::{full_log_line, full_message},
+        job_title,
+    },
+};
 use muster_proto::v1::{
     CancelJobRequest, ErrorKind, FollowJobRequest, GetJobRequest, InstanceRebuild, Job, JobStatus,
     ListJobsRequest, operation::Operation,
@@ -57,7 +63,9 @@ fn log(job: &Job, after: u64) -> Vec<Value> {
     let lines = (1_u64..).zip(job.log.iter().filter(|line| !line.is_detail));
     lines
         .filter(|(number, _)| *number > after)
-        .map(|(number, line)| json!([number, moment(Some(line.time_ms)), "message", line.text]))
+        .map(|(number, line)| {
+            json!([number, moment(Some(line.time_ms)), "message", full_log_line(job, line)])
+        })
         .collect()
 }
 
@@ -104,9 +112,9 @@ fn submitted_jobs(job: &Job) -> Value {
 fn shown(job: &Job) -> Value {
     let result = match &job.error {
         Some(error) if error.kind() == ErrorKind::Refused => {
-            json!(["OpPrereqError", [error.message, "wrong_input"]])
+            json!(["OpPrereqError", [full_message(error), "wrong_input"]])
         }
-        Some(error) => json!(["OpExecError", [error.message]]),
+        Some(error) => json!(["OpExecError", [full_message(error)]]),
         None if job.status() == JobStatus::Success && JOB_SUBMITTERS.contains(&job.op_id.as_str()) => {
             submitted_jobs(job)
         }
