@@ -1,6 +1,6 @@
 //! Field tables for listings, and the selection of fields by `-o`.
 
-use std::{ops::Deref, rc::Rc};
+use std::{ops::Deref, rc::Rc, time::Duration};
 
 use muster_client::{
     fields::{self as shared, Context, Kind},
@@ -48,10 +48,10 @@ pub(crate) enum Rank {
     Extra,
 }
 
-enum Source<T> {
+enum Source<T: 'static> {
     Own(fn(&T) -> Value),
-    /// A field of the client library, and the function that reads it.
-    Shared(&'static shared::Field, fn(&shared::Field, &T) -> Value),
+    /// A field of the client library.
+    Shared(&'static (dyn Fn(&T) -> Value + Sync)),
 }
 
 /// A field that `-o` can name.
@@ -68,18 +68,18 @@ pub(crate) struct Field<T: 'static> {
 }
 
 impl<T> Field<T> {
-    /// Wraps a field of the client library.
-    pub(crate) fn shared(
-        field: &'static shared::Field,
+    /// Wraps a field of the client library, for a static table. Its reader is never freed.
+    pub(crate) fn shared<O>(
+        field: &'static shared::Field<O>,
         rank: Rank,
-        read: fn(&shared::Field, &T) -> Value,
+        read: fn(&shared::Field<O>, &T) -> Value,
     ) -> Self {
         Field {
             name: &field.name,
             title: &field.title,
             kind: field.kind,
             description: &field.description,
-            source: Source::Shared(field, read),
+            source: Source::Shared(Box::leak(Box::new(move |row: &T| read(field, row)))),
             rank,
             needs_context: field.needs_context,
         }
@@ -102,8 +102,32 @@ impl<T> Field<T> {
     fn value(&self, row: &T) -> Value {
         match self.source {
             Source::Own(read) => read(row),
-            Source::Shared(field, read) => read(field, row),
+            Source::Shared(read) => read(row),
         }
+    }
+}
+
+/// Converts seconds to the nearest number of milliseconds.
+fn millis(seconds: &Json) -> Option<u64> {
+    let duration = Duration::try_from_secs_f64(seconds.as_f64()? + 0.000_5).ok()?;
+    u64::try_from(duration.as_millis()).ok()
+}
+
+/// Reads a field of the client library.
+pub(super) fn shared_value<T>(field: &shared::Field<T>, row: &Row<T>) -> Value {
+    if field.is_unknown(row) {
+        return Value::Unknown;
+    }
+    let json = field.value(row, &row.context);
+    match field.kind {
+        Kind::Text | Kind::Host | Kind::Keyword => Value::optional(json.as_str(), Value::text),
+        Kind::Bool => Value::optional(json.as_bool(), Value::Bool),
+        Kind::Number => Value::optional(json.as_i64(), Value::Number),
+        Kind::Size => Value::optional(json.as_u64(), Value::Size),
+        Kind::Time => Value::optional(millis(&json), Value::Time),
+        Kind::Duration => Value::optional(millis(&json), Value::Span),
+        Kind::Hosts | Kind::Other if json.is_null() => Value::Absent,
+        Kind::Hosts | Kind::Other => Value::Structured(json),
     }
 }
 

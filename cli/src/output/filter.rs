@@ -141,7 +141,7 @@ mod tests {
             fields.iter().map(|field| field.name).collect()
         }
         let all = [
-            names(nodes::FIELDS),
+            names(&nodes::FIELDS),
             names(nodes::PENDING_FIELDS),
             names(&instances::FIELDS),
             names(jobs::FIELDS),

@@ -1,5 +1,6 @@
 //! Output of `gnt-hooks sync` and `gnt-hooks diff`: the status of each node.
 
+pub(crate) use muster_client::words::short_digest as short;
 use muster_proto::v1::{HookSetNode, HookSetRead, NodeHookSet};
 use serde_json::{Value as Json, json};
 
@@ -8,14 +9,6 @@ use super::{
     grouping::by_cause,
     text::{counted, visible_line},
 };
-
-/// Digits of a digest that are shown; the master's own number.
-const SHORT_DIGITS: usize = 12;
-
-/// A set's version for people: the first digits of its digest.
-pub(crate) fn short(digest: &str) -> String {
-    digest.chars().take(SHORT_DIGITS).collect()
-}
 
 pub(crate) fn read_text(read: &HookSetRead) -> String {
     format!(

@@ -2,7 +2,7 @@
 
 pub(super) mod health;
 
-use std::{net::IpAddr, sync::LazyLock, time::Duration};
+use std::{net::IpAddr, sync::LazyLock};
 
 use muster_client::fields::{self as shared, Kind};
 use muster_core::params::{BeParams, DiskParams, HvParams, NicParams};
@@ -12,7 +12,7 @@ use muster_proto::v1::{
 use serde_json::{Value as Json, json};
 
 use super::{
-    fields::{Field, Rank, Row, Value, extra, whole_object},
+    fields::{Field, Rank, Row, Value, extra, shared_value, whole_object},
     params,
 };
 
@@ -66,31 +66,15 @@ fn agent_ips(instance: &InstanceRow) -> Value {
     }
 }
 
-/// Converts seconds to the nearest number of milliseconds.
-fn millis(seconds: &Json) -> Option<u64> {
-    let duration = Duration::try_from_secs_f64(seconds.as_f64()? + 0.000_5).ok()?;
-    u64::try_from(duration.as_millis()).ok()
-}
-
 fn read(field: &shared::Field, instance: &InstanceRow) -> Value {
-    if field.is_unknown(instance) {
-        return Value::Unknown;
+    let value = shared_value(field, instance);
+    // Filters compare this list as text, such as `1024,512`.
+    if let Value::Structured(sizes) = &value
+        && field.name == "disk.sizes"
+    {
+        return Value::Parts(value.for_scripts(), sizes.clone());
     }
-    let json = field.value(instance, &instance.context);
-    match field.kind {
-        Kind::Text | Kind::Host | Kind::Keyword => Value::optional(json.as_str(), Value::text),
-        Kind::Bool => Value::optional(json.as_bool(), Value::Bool),
-        Kind::Number => Value::optional(json.as_i64(), Value::Number),
-        Kind::Size => Value::optional(json.as_u64(), Value::Size),
-        Kind::Time => Value::optional(millis(&json), Value::Time),
-        Kind::Duration => Value::optional(millis(&json), Value::Span),
-        Kind::Hosts | Kind::Other if json.is_null() => Value::Absent,
-        // Filters compare this list as text, such as `1024,512`.
-        Kind::Other if field.name == "disk.sizes" => {
-            Value::Parts(Value::Structured(json.clone()).for_scripts(), json)
-        }
-        Kind::Hosts | Kind::Other => Value::Structured(json),
-    }
+    value
 }
 
 /// Everything of an instance as JSON.

@@ -29,7 +29,7 @@ const COVERED: &[&str] = &[
 
 /// Everything of a node as JSON.
 pub(crate) fn json(node: &NodeRow) -> Json {
-    let mut object = whole_object(FIELDS, node);
+    let mut object = whole_object(&FIELDS, node);
     object.insert("fingerprints".to_owned(), json!(node.fingerprints));
     let report = node.state.as_ref().map(|state| {
         json!({
@@ -103,7 +103,7 @@ pub(crate) fn yaml(node: &NodeRow, names: &BTreeMap<String, String>) -> Yaml {
         ("secondary for instances", Yaml::texts(&node.secondary_instances)),
         ("node parameters", Yaml::Map(Vec::new())),
     ];
-    entries.extend(yaml_entries(FIELDS, node, COVERED));
+    entries.extend(yaml_entries(&FIELDS, node, COVERED));
     entries.push(("certificates", Yaml::texts(&node.fingerprints)));
     if let Some(state) = &node.state {
         let age = node.state_age_ms.filter(|_| report(node).is_none());

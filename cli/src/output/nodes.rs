@@ -1,11 +1,14 @@
 //! Fields of nodes, and of hosts that are waiting to join.
 
-use muster_client::fields::Kind;
-use muster_proto::v1::{Amounts, CopyState, NodeInfo, NodeState, PendingNode, RunState};
-use serde_json::json;
+use std::sync::LazyLock;
+
+use muster_client::fields::{self as shared, Kind};
+pub(super) use muster_client::fields::{is_vm_capable, node_report as report};
+use muster_proto::v1::{NodeInfo, PendingNode};
+use serde_json::{Value as Json, json};
 
 use super::{
-    fields::{Field, NO_NODE_PARAMETERS, NOT_RECORDED, Row, Value, alias, extra, field, missing},
+    fields::{Field, NO_NODE_PARAMETERS, NOT_RECORDED, Rank, Row, Value, field, missing, shared_value},
     host,
 };
 
@@ -35,146 +38,26 @@ pub(crate) const GANETI_DEFAULT: &[&str] =
 
 const NOT_REPORTED: &str = "Not available: nodes do not report it";
 
-/// A copy that is further behind has not just missed the last moment.
-const COPY_BEHIND_MAX: u64 = 100;
-
 /// The fields that Ganeti does not have.
 pub(crate) const OWN: &str = "state mode port copy age version hooks_only cert_days not_reached hook_set hook_backlog blocked cpus \
     cpu_model host_memory host_disks host_addresses os_name os_version os_sp os_string kernel hypervisors qemu_version facts_age address \
     mcommit dcommit ccommit mlimit dlimit climit";
 
-/// All fields of a node.
-pub(crate) const FIELDS: &[Field<NodeRow>] = &[
-    field("name", "Node", |node: &NodeRow| Value::text(&node.name)).about(Kind::Host, "Name of the node"),
-    field("state", "State", |node: &NodeRow| Value::text(state(node)))
-        .about(Kind::Text, "online, drained, offline, silent or incompatible"),
-    field("pip", "PrimaryIP", |node: &NodeRow| Value::text(&node.primary_ip))
-        .about(Kind::Text, "Address for traffic between nodes"),
-    field("sip", "SecondaryIP", |node: &NodeRow| Value::text(&node.secondary_ip))
-        .about(Kind::Text, "Address for disk replication"),
-    field("port", "Port", |node: &NodeRow| Value::number(node.port))
-        .about(Kind::Number, "Port of the node daemon"),
-    field("pinst_cnt", "Pinst", |node: &NodeRow| Value::number(node.primary_instances.len()))
-        .about(Kind::Number, "Number of primary instances"),
-    field("sinst_cnt", "Sinst", |node: &NodeRow| Value::number(node.secondary_instances.len()))
-        .about(Kind::Number, "Number of secondary instances"),
-    field("pinst_list", "PriInstances", |node: &NodeRow| Value::List(node.primary_instances.clone()))
-        .about(Kind::Hosts, "Names of the primary instances"),
-    field("sinst_list", "SecInstances", |node: &NodeRow| Value::List(node.secondary_instances.clone()))
-        .about(Kind::Hosts, "Names of the secondary instances"),
-    field("mtotal", "MTotal", |node: &NodeRow| live(node, |state| Value::Size(state.memory_total_mib)))
-        .about(Kind::Size, "Total memory"),
-    field("mfree", "MFree", |node: &NodeRow| live(node, |state| Value::Size(state.memory_free_mib)))
-        .about(Kind::Size, "Free memory"),
-    field("dtotal", "DTotal", |node: &NodeRow| live(node, |state| Value::Size(state.disk_total_mib)))
-        .about(Kind::Size, "Size of the file system for disks"),
-    field("dfree", "DFree", |node: &NodeRow| live(node, |state| Value::Size(state.disk_free_mib)))
-        .about(Kind::Size, "Free space for disks"),
-    field("ctotal", "CTotal", |node: &NodeRow| live(node, |state| Value::number(state.cpus)))
-        .about(Kind::Number, "Number of logical CPUs"),
-    field("mcommit", "MCommit", |node: &NodeRow| amount(node.committed, |it| Value::Size(it.memory_mib)))
-        .about(Kind::Size, "Memory of its primary instances, also of stopped ones"),
-    field("dcommit", "DCommit", |node: &NodeRow| amount(node.committed, |it| Value::Size(it.disk_mib)))
-        .about(Kind::Size, "Full size of its disks and replicas"),
-    field("ccommit", "CCommit", |node: &NodeRow| amount(node.committed, |it| Value::number(it.vcpus)))
-        .about(Kind::Number, "vCPUs of its primary instances"),
-    field("mlimit", "MLimit", |node: &NodeRow| amount(node.commit_limit, |it| Value::Size(it.memory_mib)))
-        .about(Kind::Size, "Limit of mcommit"),
-    field("dlimit", "DLimit", |node: &NodeRow| amount(node.commit_limit, |it| Value::Size(it.disk_mib)))
-        .about(Kind::Size, "Limit of dcommit"),
-    field("climit", "CLimit", |node: &NodeRow| amount(node.commit_limit, |it| Value::number(it.vcpus)))
-        .about(Kind::Number, "Limit of ccommit"),
-    field("role", "Role", |node: &NodeRow| Value::text(role(node)))
-        .about(Kind::Text, "M master, C master candidate, R regular, D drained or O offline"),
-    field("group", "Group", |node: &NodeRow| Value::text(&node.group)).about(Kind::Text, "Name of its group"),
-    field("tags", "Tags", |node: &NodeRow| Value::List(node.tags.clone()))
-        .about(Kind::Other, "Tags of the node"),
-    field("offline", "Offline", |node: &NodeRow| Value::Bool(node.offline))
-        .about(Kind::Bool, "Whether it is marked offline"),
-    field("mode", "Mode", |node: &NodeRow| {
-        Value::text(if node.mode.is_empty() { "normal" } else { &node.mode })
-    })
-    .about(Kind::Text, "normal, maintenance, lost or probation"),
-    field("drained", "Drained", |node: &NodeRow| Value::Bool(node.drained))
-        .about(Kind::Bool, "Whether it is closed to new instances"),
-    field("master_candidate", "MasterC", |node: &NodeRow| Value::Bool(node.master_candidate))
-        .about(Kind::Bool, "Whether it can become the master"),
-    field("copy", "Copy", |node: &NodeRow| node.copy.as_ref().map_or(Value::Absent, copy))
-        .about(Kind::Text, "Position of a master candidate's copy of the configuration"),
-    field("master", "IsMaster", |node: &NodeRow| Value::Bool(node.master))
-        .about(Kind::Bool, "Whether it is the master"),
-    field("uuid", "UUID", |node: &NodeRow| Value::text(&node.uuid)).about(Kind::Text, "UUID of the node"),
-    // Of a node that answers everything here is of the last few seconds.
-    field("age", "Age", |node: &NodeRow| match state(node) {
-        "silent" | "incompatible" => node.state_age_ms.map_or(Value::Unknown, Value::Span),
-        _ => Value::Absent,
-    })
-    .about(Kind::Duration, "Time since an unreachable node's last report"),
-    field("version", "Version", |node: &NodeRow| live(node, |state| Value::text(&state.version)))
-        .about(Kind::Text, "Version of the node daemon"),
-    field("hooks_only", "HooksOnly", |node: &NodeRow| live(node, |state| Value::Bool(state.hooks_only)))
-        .about(Kind::Bool, "Whether it runs hooks but no guests"),
-    field("cert_days", "CertDays", |node: &NodeRow| {
-        live(node, |state| Value::Number(state.certificate_days))
-    })
-    .about(Kind::Number, "Days until its certificate expires"),
-    field("not_reached", "NotReached", |node: &NodeRow| {
-        Value::text(node.not_reached.as_deref().unwrap_or_default())
-    })
-    .about(Kind::Text, "Reason why it is unreachable"),
-    field("hook_set", "HookSet", |node: &NodeRow| {
-        live(node, |state| Value::text(&super::hook_sets::short(state.hook_set.as_deref().unwrap_or("none"))))
-    })
-    .about(Kind::Text, "Digest of the hook set that it uses"),
-    field("hook_backlog", "HookBacklog", |node: &NodeRow| Value::number(node.hook_backlog))
-        .about(Kind::Number, "Missed post hook runs that wait for redelivery"),
-    field("blocked", "Blocked", |node: &NodeRow| Value::optional(node.blocked_by, Value::number))
-        .about(Kind::Number, "Killed job that still holds its lock"),
-    field("cpus", "CPUs", |node: &NodeRow| host::cpus(node.host.as_ref()))
-        .about(Kind::Number, "Number of CPUs, from the host's facts"),
-    field("cpu_model", "CPUModel", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.cpu_model))
-        .about(Kind::Text, "Model name of the CPU"),
-    field("host_memory", "Memory", |node: &NodeRow| host::memory(node.host.as_ref()))
-        .about(Kind::Size, "Memory, from the host's facts"),
-    field("host_disks", "Disks", |node: &NodeRow| host::disks(node.host.as_ref()))
-        .about(Kind::Other, "Block devices with their sizes"),
-    field("host_addresses", "Addresses", |node: &NodeRow| {
-        host::list(node.host.as_ref(), |host| &host.addresses)
-    })
-    .about(Kind::Other, "IP addresses of the host"),
-    field("os_name", "OS", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.os_name))
-        .about(Kind::Text, "ID of the host's operating system"),
-    field("os_version", "OSVersion", |node: &NodeRow| {
-        host::text(node.host.as_ref(), |host| &host.os_version)
-    })
-    .about(Kind::Text, "Version of that system"),
-    field("os_sp", "OSSP", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.os_sp))
-        .about(Kind::Text, "Service pack of that system"),
-    field("os_string", "System", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.os_string))
-        .about(Kind::Text, "Full name of that system"),
-    field("kernel", "Kernel", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.kernel))
-        .about(Kind::Text, "Kernel release"),
-    field("hypervisors", "Hypervisors", |node: &NodeRow| {
-        host::list(node.host.as_ref(), |host| &host.hypervisors)
-    })
-    .about(Kind::Other, "Hypervisors that it can run"),
-    field("qemu_version", "QEMU", |node: &NodeRow| host::text(node.host.as_ref(), |host| &host.qemu_version))
-        .about(Kind::Text, "Version of QEMU"),
-    field("facts_age", "FactsAge", |node: &NodeRow| node.host_age_ms.map_or(Value::Unknown, Value::Span))
-        .about(Kind::Duration, "Time since the host's facts were collected"),
-    alias("address", "PrimaryIP", |node: &NodeRow| Value::text(&node.primary_ip))
-        .about(Kind::Text, "Same as pip"),
-    extra("group.uuid", "GroupUUID", |node: &NodeRow| {
-        Value::optional(node.context.group_of(&node.name), |group| Value::text(&group.uuid))
-    })
-    .needs_context()
-    .about(Kind::Text, "UUID of its group"),
-    extra("mnode", "MNode", |node: &NodeRow| live(node, host_memory_used))
-        .about(Kind::Size, "Used memory, less that of the guests"),
-    extra("master_capable", "MasterCapable", |_: &NodeRow| Value::Bool(true))
-        .about(Kind::Bool, "Always true: any node can be made a master candidate"),
-    extra("vm_capable", "VMCapable", |node: &NodeRow| Value::Bool(is_vm_capable(node)))
-        .about(Kind::Bool, "Whether it can run guests"),
+/// The fields that appear only when they are asked for, beside those that Muster has no data for.
+const EXTRAS: [&str; 4] = ["group.uuid", "mnode", "master_capable", "vm_capable"];
+
+/// All fields of a node: those of the client library, and the rest of Ganeti's.
+pub(crate) static FIELDS: LazyLock<Vec<Field<NodeRow>>> = LazyLock::new(|| {
+    let rank = |name: &str| match name {
+        "address" => Rank::Alias,
+        _ if EXTRAS.contains(&name) => Rank::Extra,
+        _ => Rank::Main,
+    };
+    let fields = shared::node_fields().iter().map(|field| Field::shared(field, rank(&field.name), read));
+    fields.chain(MISSING).collect()
+});
+
+const MISSING: [Field<NodeRow>; 22] = [
     missing("ctime", "CTime", Kind::Time, NOT_RECORDED),
     missing("mtime", "MTime", Kind::Time, NOT_RECORDED),
     missing("serial_no", "SerialNo", Kind::Number, NOT_RECORDED),
@@ -199,60 +82,13 @@ pub(crate) const FIELDS: &[Field<NodeRow>] = &[
     missing("ndp/ssh_port", "ndp/ssh_port", Kind::Number, NO_NODE_PARAMETERS),
 ];
 
-pub(super) fn is_vm_capable(node: &NodeInfo) -> bool {
-    !node.state.as_ref().is_some_and(|state| state.hooks_only)
-}
-
-fn amount(amounts: Option<Amounts>, value: fn(Amounts) -> Value) -> Value {
-    amounts.map_or(Value::Unknown, value)
-}
-
-fn host_memory_used(state: &NodeState) -> Value {
-    let guests =
-        state.guests.iter().filter(|guest| matches!(guest.state(), RunState::Running | RunState::Paused));
-    let of_guests: u64 = guests.map(|guest| guest.memory_mib).sum();
-    Value::Size(state.memory_total_mib.saturating_sub(state.memory_free_mib).saturating_sub(of_guests))
-}
-
-/// How a master candidate's copy of the configuration stands.
-fn copy(copy: &CopyState) -> Value {
-    Value::text(&match copy {
-        CopyState { answers: false, .. } => "silent".to_owned(),
-        CopyState { behind: 0..=COPY_BEHIND_MAX, position, .. } => format!("at {position}"),
-        CopyState { behind, .. } => format!("{behind} behind"),
-    })
-}
-
-/// Whether the node is asked, and answers.
-fn state(node: &NodeInfo) -> &'static str {
-    match (node.offline, report(node), node.drained) {
-        (true, _, _) => "offline",
-        (false, None, _) if node.incompatible => "incompatible",
-        (false, None, _) => "silent",
-        (false, Some(_), true) => "drained",
-        (false, Some(_), false) => "online",
+fn read(field: &shared::Field<NodeInfo>, node: &NodeRow) -> Value {
+    if field.name == "host_disks" {
+        return host::disks(node.host.as_ref());
     }
-}
-
-/// What the node says of itself, where that is known now.
-pub(super) fn report(node: &NodeInfo) -> Option<&NodeState> {
-    node.state.as_ref().filter(|_| node.not_reached.is_none() && !node.offline)
-}
-
-/// A value of the node's own report; unknown while the node is silent.
-fn live(node: &NodeInfo, value: fn(&NodeState) -> Value) -> Value {
-    report(node).map_or(Value::Unknown, value)
-}
-
-/// `M` master, `O` offline, `D` drained, `C` master candidate, `R` regular.
-fn role(node: &NodeInfo) -> &'static str {
-    match (node.master, node.offline, node.drained, node.master_candidate) {
-        (true, _, _, _) => "M",
-        (false, true, _, _) => "O",
-        (false, false, true, _) => "D",
-        (false, false, false, true) => "C",
-        (false, false, false, false) => "R",
-    }
+    let value = shared_value(field, node);
+    let Value::Structured(Json::Array(items)) = &value else { return value };
+    Value::List(items.iter().filter_map(Json::as_str).map(str::to_owned).collect())
 }
 
 /// The fields of `gnt-node pending` without `-o`.
@@ -302,8 +138,7 @@ pub(crate) const PENDING_FIELDS: &[Field<PendingNode>] = &[
 
 #[cfg(test)]
 mod tests {
-    use muster_proto::v1::{GuestState, InstanceInfo};
-    use serde_json::Value as Json;
+    use muster_proto::v1::{GuestState, InstanceInfo, NodeState};
 
     use super::*;
     use crate::{
@@ -358,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_silent_node_shows_question_marks() {
-        let text = select(FIELDS, DEFAULT, &ListFlags::default()).unwrap().render(&nodes()).unwrap();
+        let text = select(&FIELDS, DEFAULT, &ListFlags::default()).unwrap().render(&nodes()).unwrap();
         let expected = "\
 Node  State   DTotal DFree MTotal MFree Pinst Sinst Role Copy HookSet        Age MCommit DCommit
 node1 online  100.0G 1000M   4.0G  512M     2     0 M    -    0123456789ab     - ?       ?

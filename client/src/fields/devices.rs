@@ -12,7 +12,7 @@ use muster_proto::{
 };
 use serde_json::{Value as Json, json};
 
-use super::{Field, Kind, params};
+use super::{Kind, field::InstanceField as Field, params};
 
 /// A name with its column heading.
 type Named<'a> = (&'a str, &'a str);

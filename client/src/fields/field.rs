@@ -86,10 +86,13 @@ impl Context {
     }
 }
 
-type Getter = Box<dyn Fn(&InstanceInfo, &Context) -> Json + Send + Sync>;
+/// Fixes the type parameter, which expressions do not default.
+pub(super) type InstanceField = Field<InstanceInfo>;
 
-/// A field of instances.
-pub struct Field {
+type Getter<T> = Box<dyn Fn(&T, &Context) -> Json + Send + Sync>;
+
+/// A field of instances or nodes.
+pub struct Field<T = InstanceInfo> {
     pub name: String,
     /// The column heading; it has no blanks.
     pub title: String,
@@ -97,25 +100,25 @@ pub struct Field {
     pub description: String,
     /// Whether [`Field::value`] reads its context.
     pub needs_context: bool,
-    getter: Getter,
-    is_unknown: fn(&InstanceInfo) -> bool,
+    getter: Getter<T>,
+    is_unknown: fn(&T) -> bool,
 }
 
-impl std::fmt::Debug for Field {
+impl<T> std::fmt::Debug for Field<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Field").field("name", &self.name).finish_non_exhaustive()
     }
 }
 
-impl Field {
+impl<T> Field<T> {
     pub(super) fn new(
         name: &str,
         title: &str,
         kind: Kind,
         description: &str,
-        getter: impl Fn(&InstanceInfo) -> Json + Send + Sync + 'static,
+        getter: impl Fn(&T) -> Json + Send + Sync + 'static,
     ) -> Self {
-        let field = Field::in_context(name, title, kind, description, move |instance, _| getter(instance));
+        let field = Field::in_context(name, title, kind, description, move |object, _| getter(object));
         Field { needs_context: false, ..field }
     }
 
@@ -124,7 +127,7 @@ impl Field {
         title: &str,
         kind: Kind,
         description: &str,
-        getter: impl Fn(&InstanceInfo, &Context) -> Json + Send + Sync + 'static,
+        getter: impl Fn(&T, &Context) -> Json + Send + Sync + 'static,
     ) -> Self {
         Field {
             name: name.to_owned(),
@@ -137,17 +140,17 @@ impl Field {
         }
     }
 
-    pub(super) fn unknown_if(self, is_unknown: fn(&InstanceInfo) -> bool) -> Self {
+    pub(super) fn unknown_if(self, is_unknown: fn(&T) -> bool) -> Self {
         Field { is_unknown, ..self }
     }
 
-    /// Returns the field of an instance; null if it does not exist or is unknown.
-    pub fn value(&self, instance: &InstanceInfo, context: &Context) -> Json {
-        (self.getter)(instance, context)
+    /// Returns the field of an object; null if it does not exist or is unknown.
+    pub fn value(&self, object: &T, context: &Context) -> Json {
+        (self.getter)(object, context)
     }
 
-    /// Whether the value is null only because the instance's node has not reported.
-    pub fn is_unknown(&self, instance: &InstanceInfo) -> bool {
-        (self.is_unknown)(instance)
+    /// Whether the value is null only because the node has not reported.
+    pub fn is_unknown(&self, object: &T) -> bool {
+        (self.is_unknown)(object)
     }
 }

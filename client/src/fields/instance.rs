@@ -9,7 +9,7 @@ use muster_proto::{
 };
 use serde_json::{Value as Json, json};
 
-use super::{Context, Field, Kind};
+use super::{Context, Kind, field::InstanceField as Field};
 
 /// The port of VNC display 0.
 const VNC_BASE_PORT: u16 = 5900;

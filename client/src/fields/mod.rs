@@ -1,6 +1,6 @@
-//! The fields of instances, with Ganeti's names: one table for `gnt-instance list` and the remote API's queries.
+//! The fields of instances and nodes, with Ganeti's names, for the listings of `gnt` and the remote API.
 //!
-//! - [`instance_fields`] is the table, and [`instance_field`] finds a row by name.
+//! - [`instance_fields`] and [`node_fields`] are the tables, and [`instance_field`] finds a row by name.
 //! - [`Field::value`] returns a field of an instance as JSON, in Ganeti's types: sizes are MiB, and times are seconds since
 //!   1970. A value that does not exist is null, and so is one that is unknown ([`Field::is_unknown`]).
 //! - A [`Context`] supplies what an instance's own message lacks. Only fields with [`Field::needs_context`] read it.
@@ -11,6 +11,7 @@
 mod devices;
 mod field;
 mod instance;
+mod node;
 mod params;
 mod recovery;
 mod table;
@@ -20,6 +21,7 @@ mod usage;
 
 pub use field::{Context, Field, Kind};
 pub use instance::{admin_state, hypervisor, is_running, vnc_address, vnc_display};
+pub use node::{is_vm_capable, node_fields, node_report, node_role};
 pub use params::{all_settings, param_json};
 pub use recovery::{
     PAUSE_CAUSES, failed_disk, io_error, is_down_with_host, next_attempt, pause_cause, pause_text,

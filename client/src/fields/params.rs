@@ -7,7 +7,7 @@ use muster_proto::{
 };
 use serde_json::{Map, Value as Json, json};
 
-use super::{Field, Kind};
+use super::{Kind, field::InstanceField as Field};
 
 /// Parameters of Ganeti's Xen, LXC and chroot hypervisors. Clients that ask for every field expect them.
 const FOREIGN: &str = "blockdev_prefix bootloader_args bootloader_path cpu_cap cpu_weight cpuid device_model devices \

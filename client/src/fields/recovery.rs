@@ -4,7 +4,7 @@ use muster_core::text::duration;
 use muster_proto::v1::{DiskInfo, GuestIoError, InstanceInfo, RestartInfo, RunState};
 use serde_json::json;
 
-use super::{Field, Kind, instance::is_unreported};
+use super::{Kind, field::InstanceField as Field, instance::is_unreported};
 
 /// The values of [`pause_cause`]; a contract.
 pub const PAUSE_CAUSES: [&str; 2] = [NO_SPACE, IO_ERROR];

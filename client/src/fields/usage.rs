@@ -5,7 +5,7 @@ use std::time::Duration;
 use muster_proto::v1::{GuestDiskStats, GuestNicStats, GuestStats, InstanceInfo};
 use serde_json::{Value as Json, json};
 
-use super::{Field, Kind, instance::is_unreported};
+use super::{Kind, field::InstanceField as Field, instance::is_unreported};
 
 const MIB: u64 = 1 << 20;
 

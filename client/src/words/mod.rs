@@ -22,6 +22,12 @@ pub fn job_title(job: &muster_proto::v1::Job) -> String {
     muster_core::text::mark_dry_run(&job.title, job.dry_run)
 }
 
+/// Abbreviates the digest of a hook set.
+pub fn short_digest(digest: &str) -> String {
+    const DIGITS: usize = 12;
+    digest.chars().take(DIGITS).collect()
+}
+
 /// A job's status; a contract.
 pub fn status(status: JobStatus) -> &'static str {
     match status {

@@ -1,13 +1,19 @@
 //! The remote API's node resources, in the form that cluster balancing tools read.
 
-use std::collections::HashMap;
-
-use muster_client::ask as ask_master;
-use muster_proto::v1::{ListNodesRequest, NodeInfo, NodeState, RunState};
+use muster_client::{
+    ask as ask_master,
+    fields::{Context, node_fields, node_report, node_role},
+};
+use muster_proto::v1::{ClusterInfo, ListNodesRequest, NodeInfo};
 use serde_json::{Value, json};
 
 use super::{ApiRequest, cluster::node_parameters, groups};
 use crate::answer::{Answer, Refusal};
+
+/// The members that come from the shared table.
+const FIELDS: &str = "name uuid role master offline drained master_candidate master_capable vm_capable \
+    pip sip group group.uuid tags pinst_cnt pinst_list sinst_cnt sinst_list mtotal mfree mnode dtotal dfree \
+    ctotal";
 
 pub(super) async fn list(ask: &ApiRequest, names: &[&str]) -> Result<Vec<NodeInfo>, Refusal> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
@@ -23,56 +29,26 @@ pub(super) async fn one(ask: &ApiRequest, name: &str) -> Result<NodeInfo, Refusa
 }
 
 pub(super) async fn all(ask: &ApiRequest, names: &[&str]) -> Result<Vec<Value>, Refusal> {
-    let groups = groups::list(ask, &[]).await?;
-    let groups: HashMap<String, String> = groups.into_iter().map(|group| (group.name, group.uuid)).collect();
-    Ok(list(ask, names).await?.iter().map(|node| shown(node, groups.get(&node.group))).collect())
+    let context = Context::new(ClusterInfo::default(), groups::list(ask, &[]).await?);
+    Ok(list(ask, names).await?.iter().map(|node| shown(node, &context)).collect())
 }
 
-fn shown(node: &NodeInfo, group: Option<&String>) -> Value {
-    let state = node.state.as_ref().filter(|_| node.not_reached.is_none() && !node.offline);
-    let number = |read: fn(&NodeState) -> u64| state.map(read);
-    json!({
-        "name": node.name, "uuid": node.uuid, "role": role_of(node), "master": node.master, "offline": node.offline, "drained": node.drained,
-        "master_candidate": node.master_candidate, "master_capable": true,
-        "vm_capable": !node.state.as_ref().is_some_and(|state| state.hooks_only),
-        "pip": node.primary_ip, "sip": node.secondary_ip, "secondary_ip": node.secondary_ip,
-        "group": node.group, "group.uuid": group, "tags": node.tags, "ndparams": node_parameters(),
-        "pinst_cnt": node.primary_instances.len(), "pinst_list": node.primary_instances,
-        "sinst_cnt": node.secondary_instances.len(), "sinst_list": node.secondary_instances,
-        "mtotal": number(|state| state.memory_total_mib), "mfree": number(|state| state.memory_free_mib),
-        "mnode": number(of_the_node),
-        "dtotal": number(for_instances), "dfree": number(|state| state.disk_free_mib),
-        "ctotal": number(|state| state.cpus.into()), "cnodes": state.map(|_| 1), "csockets": state.map(|_| 1), "cnos": state.map(|_| 0),
+fn shown(node: &NodeInfo, context: &Context) -> Value {
+    // Muster lacks these, but Ganeti's tools require them.
+    let constant = |number: u32| node_report(node).map(|_| number);
+    let mut shown = json!({
+        "ndparams": node_parameters(), "cnodes": constant(1), "csockets": constant(1), "cnos": constant(0),
         "sptotal": null, "spfree": null, "ctime": null, "mtime": null, "serial_no": null,
-    })
-}
-
-/// Memory that neither guests use nor anybody could: tools take what is missing for a fault.
-fn of_the_node(state: &NodeState) -> u64 {
-    let guests =
-        state.guests.iter().filter(|guest| matches!(guest.state(), RunState::Running | RunState::Paused));
-    let guests: u64 = guests.map(|guest| guest.memory_mib).sum();
-    state.memory_total_mib.saturating_sub(state.memory_free_mib).saturating_sub(guests)
-}
-
-/// Disk space that instances have or could have. The file system may hold other things, which tools would take for a fault.
-fn for_instances(state: &NodeState) -> u64 {
-    state.disk_free_mib + state.disks.iter().map(|disk| disk.size_mib).sum::<u64>()
-}
-
-/// In one letter.
-fn role_of(node: &NodeInfo) -> &'static str {
-    match node {
-        NodeInfo { master: true, .. } => "M",
-        NodeInfo { offline: true, .. } => "O",
-        NodeInfo { drained: true, .. } => "D",
-        NodeInfo { master_candidate: true, .. } => "C",
-        _ => "R",
+    });
+    for field in node_fields().iter().filter(|field| FIELDS.split(' ').any(|name| name == field.name)) {
+        shown[&field.name] = field.value(node, context);
     }
+    shown["secondary_ip"] = shown["sip"].clone();
+    shown
 }
 
 pub(super) async fn role(ask: &ApiRequest, name: &str) -> Answer {
-    Ok(json!(match role_of(&one(ask, name).await?) {
+    Ok(json!(match node_role(&one(ask, name).await?) {
         "M" => "master",
         "O" => "offline",
         "D" => "drained",

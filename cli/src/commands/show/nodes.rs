@@ -21,7 +21,7 @@ use crate::{
 
 pub(crate) async fn run(connection: &ConnectionFlags, query: NodeQuery) -> Result<(), Failure> {
     let table = Listing {
-        fields: render::FIELDS,
+        fields: &render::FIELDS,
         default: render::DEFAULT,
         ganeti_default: render::GANETI_DEFAULT,
         own: render::OWN,
