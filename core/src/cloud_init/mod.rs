@@ -52,6 +52,11 @@ pub struct CloudInitChange {
 }
 
 impl CloudInitChange {
+    /// Hides the user data.
+    pub(crate) fn redact(&mut self) {
+        self.user_data = self.user_data.as_ref().map(UserData::redacted);
+    }
+
     pub fn is_empty(&self) -> bool {
         *self == CloudInitChange::default()
     }

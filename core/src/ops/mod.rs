@@ -65,7 +65,6 @@ mod placing;
 mod plan;
 mod plan_parts;
 mod prepare;
-mod redact;
 mod schedule;
 mod snapshot;
 mod storage;
@@ -314,6 +313,9 @@ pub trait Operation: Sized {
     }
     /// Names the nodes of the open roles, and replaces any that were chosen before.
     fn set_nodes(&mut self, _primary: Option<NodeName>, _secondary: Option<NodeName>) {}
+    /// Removes what readers of the job must not see: secrets, and what the master has read from nodes for it.
+    /// There is no default, so that a new operation cannot show a secret by omission.
+    fn redact(&mut self);
     /// Names only.
     fn locks(&self) -> Locks;
     /// Changes nothing.
@@ -382,6 +384,14 @@ macro_rules! operations {
             /// Whether it is the failover of an automatic recovery.
             pub fn is_recovery(&self) -> bool {
                 matches!(self, Op::InstanceFailover(InstanceFailover { recover_generation: Some(_), .. }))
+            }
+
+            /// Returns the operation as readers may see it.
+            #[must_use]
+            pub fn redacted(&self) -> Op {
+                let mut shown = self.clone();
+                match &mut shown { $(Op::$name(op) => op.redact(),)+ }
+                shown
             }
 
             fn known_names(&mut self) -> Vec<KnownName<'_>> {

@@ -209,6 +209,8 @@ impl Operation for BackupExport {
         vec![KnownName::Instance(&mut self.instance), KnownName::Node(&mut self.node)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster()
             .exclusive(LockName::Instance(&self.instance))

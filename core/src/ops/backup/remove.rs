@@ -146,6 +146,8 @@ impl Operation for BackupRemove {
         vec![KnownName::Exported(&mut self.instance), KnownName::Node(&mut self.node)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster()
             .shared(LockName::Node(&self.node))

@@ -32,6 +32,8 @@ impl Operation for ClientCertificateRevoke {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Client(&self.name))
     }

@@ -41,6 +41,8 @@ impl Operation for ClientCertificateSign {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Client(&self.name))
     }

@@ -43,6 +43,8 @@ impl Operation for CertificatesRenew {
         self.nodes.iter_mut().map(KnownName::Node).collect()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // Which nodes these are is known later: whoever else writes nodes' records holds this name shared.
         Locks::within_cluster().exclusive(LockName::Certificates)

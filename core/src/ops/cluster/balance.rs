@@ -88,6 +88,8 @@ impl Operation for ClusterBalance {
         names
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // Each job is checked under its own locks.
         Locks::default()

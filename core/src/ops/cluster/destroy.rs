@@ -37,6 +37,8 @@ impl Operation for ClusterDestroy {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::cluster()
     }

@@ -77,6 +77,8 @@ impl Operation for ClusterInit {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::cluster()
     }

@@ -68,6 +68,8 @@ impl Operation for MasterFailover {
         vec![KnownName::Node(&mut self.new_master)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // None: it must not wait for jobs that hang on the host that is to be left. Jobs go on under the new master.
         Locks::default()

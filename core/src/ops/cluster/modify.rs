@@ -140,6 +140,8 @@ impl Operation for ClusterModify {
         String::new()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::ClusterParameters);
         // No node or instance may get the address in the meantime.

@@ -67,6 +67,10 @@ impl Operation for ClusterReconcile {
             .collect()
     }
 
+    fn redact(&mut self) {
+        self.found = None;
+    }
+
     fn locks(&self) -> Locks {
         let mut locks = Locks::within_cluster();
         let Some(found) = &self.found else { return locks };

@@ -36,6 +36,8 @@ impl Operation for ClusterRename {
         String::new()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::ClusterParameters)
     }

@@ -129,6 +129,8 @@ impl Operation for ClusterRoll {
         self.nodes.iter_mut().map(KnownName::Node).collect()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Roll)
     }

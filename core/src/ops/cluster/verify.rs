@@ -34,6 +34,8 @@ impl Operation for ClusterVerify {
         String::new()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster()
     }

@@ -70,6 +70,8 @@ impl Operation for DiskGrow {
         Some(&self.placement)
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
     }

@@ -133,6 +133,8 @@ impl Operation for DisksRecreate {
         self.nodes = primary.into_iter().chain(secondary).collect();
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
         let on = |locks: Locks, node: &NodeName| {

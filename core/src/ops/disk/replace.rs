@@ -193,6 +193,8 @@ impl Operation for DisksReplace {
         self.new_secondary = secondary;
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
         match &self.new_secondary {

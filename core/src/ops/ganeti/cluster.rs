@@ -45,6 +45,10 @@ impl Operation for GanetiClusterImport {
         self.node.iter_mut().map(KnownName::Node).collect()
     }
 
+    fn redact(&mut self) {
+        self.found = None;
+    }
+
     fn locks(&self) -> Locks {
         Locks::cluster()
     }

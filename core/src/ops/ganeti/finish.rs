@@ -120,6 +120,10 @@ impl Operation for GanetiFinish {
         self.instances.iter_mut().map(KnownName::Instance).collect()
     }
 
+    fn redact(&mut self) {
+        self.found = None;
+    }
+
     fn locks(&self) -> Locks {
         Locks::cluster()
     }

@@ -55,6 +55,10 @@ impl Operation for GanetiGiveBack {
         vec![KnownName::Instance(&mut self.instance)]
     }
 
+    fn redact(&mut self) {
+        self.master = None;
+    }
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
         self.master.iter().fold(locks, |locks, node| locks.shared(LockName::Node(node)))

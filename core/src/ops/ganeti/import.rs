@@ -101,6 +101,10 @@ impl Operation for GanetiInstanceImport {
         self.instance.to_string()
     }
 
+    fn redact(&mut self) {
+        self.found = None;
+    }
+
     fn locks(&self) -> Locks {
         let mut locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
         let Some(source) = &self.found else { return locks };

@@ -42,6 +42,8 @@ impl Operation for GroupAdd {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Group(&self.name))
     }

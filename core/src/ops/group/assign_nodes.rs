@@ -62,6 +62,8 @@ impl Operation for GroupAssignNodes {
         self.nodes.iter_mut().map(KnownName::Node).collect()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster()
             .shared(LockName::Group(&self.group))

@@ -50,6 +50,8 @@ impl Operation for GroupModify {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Group(&self.name))
     }

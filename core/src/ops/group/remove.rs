@@ -36,6 +36,8 @@ impl Operation for GroupRemove {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // A node that is added without naming a group goes to the only one: which that is must not change.
         Locks::within_cluster().exclusive(LockName::Group(&self.name)).exclusive(LockName::Groups)

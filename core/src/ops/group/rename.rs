@@ -39,6 +39,8 @@ impl Operation for GroupRename {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster()
             .exclusive(LockName::Group(&self.name))

@@ -292,6 +292,13 @@ impl Operation for InstanceAdd {
         self.secondary = secondary.or(self.secondary.take());
     }
 
+    fn redact(&mut self) {
+        self.source.iter_mut().for_each(|source| (source.found, source.ganeti) = (None, None));
+        self.cloud_init.redact();
+        self.os_params_private = self.os_params_private.redacted();
+        self.os_params_secret.0 = self.os_params_secret.0.redacted();
+    }
+
     fn locks(&self) -> Locks {
         let locks = volumes::lock(
             Locks::within_cluster().exclusive(LockName::Instance(&self.name)),

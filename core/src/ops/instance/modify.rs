@@ -303,6 +303,11 @@ impl Operation for InstanceModify {
         self.secondary = secondary;
     }
 
+    fn redact(&mut self) {
+        self.cloud_init.redact();
+        self.os_params_private = self.os_params_private.redacted();
+    }
+
     fn locks(&self) -> Locks {
         let mut locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
         if let Some(node) = &self.secondary {

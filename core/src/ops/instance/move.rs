@@ -100,6 +100,8 @@ impl Operation for InstanceMove {
         self.node = primary;
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
         plan_parts::lock_next_primary(locks, self.node.as_ref())

@@ -70,6 +70,11 @@ impl Operation for InstanceMultiAlloc {
         self.instances.iter_mut().flat_map(Operation::known_names).collect()
     }
 
+    fn redact(&mut self) {
+        self.found.clear();
+        self.instances.iter_mut().for_each(Operation::redact);
+    }
+
     fn locks(&self) -> Locks {
         // Each creation repeats its check under its own locks.
         Locks::within_cluster()

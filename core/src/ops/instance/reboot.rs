@@ -77,6 +77,8 @@ impl Operation for InstanceReboot {
         vec![KnownName::Instance(&mut self.instance)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
     }

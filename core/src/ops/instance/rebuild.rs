@@ -57,6 +57,10 @@ impl Operation for InstanceRebuild {
         self.reinstall.known_names()
     }
 
+    fn redact(&mut self) {
+        self.reinstall.redact();
+    }
+
     fn locks(&self) -> Locks {
         // Earlier jobs decide whether it needs a shutdown.
         self.reinstall.locks()

@@ -82,6 +82,12 @@ impl Operation for InstanceReinstall {
         vec![KnownName::Instance(&mut self.instance)]
     }
 
+    fn redact(&mut self) {
+        self.cloud_init.redact();
+        self.os_params_private = self.os_params_private.redacted();
+        self.os_params_secret.0 = self.os_params_secret.0.redacted();
+    }
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
     }

@@ -60,6 +60,8 @@ impl Operation for InstanceRemove {
         vec![KnownName::Instance(&mut self.instance)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
     }

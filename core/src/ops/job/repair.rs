@@ -185,6 +185,8 @@ impl Operation for JobRepair {
         self.job.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // Those of the job that is repaired take their place: only the driver knows them.
         Locks::cluster()

@@ -81,6 +81,8 @@ impl Operation for MirrorAdd {
         Some(&self.placement)
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster()
             .exclusive(LockName::Instance(&self.instance))

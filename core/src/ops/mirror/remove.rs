@@ -58,6 +58,8 @@ impl Operation for MirrorRemove {
         vec![KnownName::Instance(&mut self.instance)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
     }

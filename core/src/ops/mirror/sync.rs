@@ -42,6 +42,8 @@ impl Operation for MirrorsSync {
         vec![KnownName::Instance(&mut self.instance)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
     }

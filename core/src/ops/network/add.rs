@@ -120,6 +120,8 @@ impl Operation for NetworkAdd {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Network(&self.name)).exclusive(LockName::Subnets)
     }

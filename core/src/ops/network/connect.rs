@@ -84,6 +84,8 @@ impl Operation for NetworkConnect {
         self.network.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster()
             .exclusive(LockName::Network(&self.network))

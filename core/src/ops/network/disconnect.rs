@@ -48,6 +48,8 @@ impl Operation for NetworkDisconnect {
         self.network.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster()
             .exclusive(LockName::Network(&self.network))

@@ -100,6 +100,8 @@ impl Operation for NetworkModify {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Network(&self.name));
         if self.subnet6.is_some() { locks.exclusive(LockName::Subnets) } else { locks }

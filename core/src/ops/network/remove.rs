@@ -37,6 +37,8 @@ impl Operation for NetworkRemove {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Network(&self.name))
     }

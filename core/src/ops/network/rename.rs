@@ -39,6 +39,8 @@ impl Operation for NetworkRename {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster()
             .exclusive(LockName::Network(&self.name))

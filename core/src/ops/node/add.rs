@@ -108,6 +108,8 @@ impl Operation for NodeAdd {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // Addresses that the host advertised are not known yet: whoever gives addresses to nodes does so alone.
         let locks = Locks::within_cluster()

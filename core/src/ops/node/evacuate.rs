@@ -86,6 +86,8 @@ impl Operation for NodeEvacuate {
         std::iter::once(&mut self.name).chain(&mut self.new_secondary).map(KnownName::Node).collect()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Node(&self.name));
         match &self.new_secondary {

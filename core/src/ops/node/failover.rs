@@ -62,6 +62,8 @@ impl Operation for NodeFailover {
         vec![KnownName::Node(&mut self.name)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // Each job is checked under its own locks.
         Locks::default()

@@ -84,6 +84,8 @@ impl Operation for NodeMaintenance {
         vec![KnownName::Node(&mut self.name)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Node(&self.name))
     }

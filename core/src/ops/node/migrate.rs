@@ -51,6 +51,8 @@ impl Operation for NodeMigrate {
         vec![KnownName::Node(&mut self.name)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // Whoever puts an instance on the node at the moment is waited for.
         Locks::within_cluster().exclusive(LockName::Node(&self.name))

@@ -99,6 +99,8 @@ impl Operation for NodeModify {
         vec![KnownName::Node(&mut self.name)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks =
             Locks::within_cluster().exclusive(LockName::Node(&self.name)).shared(LockName::Certificates);

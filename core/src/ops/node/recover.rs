@@ -44,6 +44,8 @@ impl Operation for NodeRecover {
         vec![KnownName::Node(&mut self.name)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // Jobs that hang on the node may hold its lock.
         Locks::within_cluster()

@@ -77,6 +77,8 @@ impl Operation for NodeRemove {
         vec![KnownName::Node(&mut self.name)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Node(&self.name)).shared(LockName::Certificates)
     }

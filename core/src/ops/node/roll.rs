@@ -94,6 +94,8 @@ impl Operation for NodeRoll {
         vec![KnownName::Node(&mut self.name)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // Without the cluster's lock: a job that waits for that would hold up the resyncs for which this one waits.
         Locks::default().exclusive(LockName::Roll)

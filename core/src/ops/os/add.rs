@@ -67,6 +67,8 @@ impl Operation for OsAdd {
         vec![KnownName::Node(&mut self.node)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Image(&self.name)).shared(LockName::Node(&self.node))
     }

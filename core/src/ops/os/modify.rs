@@ -87,6 +87,10 @@ impl Operation for OsModify {
         self.os.to_string()
     }
 
+    fn redact(&mut self) {
+        self.os_params_private = self.os_params_private.redacted();
+    }
+
     fn locks(&self) -> Locks {
         // The edit replaces all defaults, as that of OP_CLUSTER_MODIFY does.
         Locks::within_cluster().exclusive(LockName::ClusterParameters)

@@ -35,6 +35,8 @@ impl Operation for OsRemove {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // A reinstallation uses an image without naming it, so it cannot lock the image.
         Locks::cluster()

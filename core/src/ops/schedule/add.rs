@@ -42,6 +42,8 @@ impl Operation for ScheduleAdd {
         self.settings.known_names()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         self.settings.locks()
     }

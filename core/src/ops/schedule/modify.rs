@@ -43,6 +43,8 @@ impl Operation for ScheduleModify {
         self.settings.known_names()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         self.settings.locks()
     }

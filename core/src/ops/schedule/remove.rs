@@ -34,6 +34,8 @@ impl Operation for ScheduleRemove {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::ClusterParameters)
     }

@@ -65,6 +65,8 @@ impl Operation for SnapshotCreate {
         vec![KnownName::Instance(&mut self.instance)]
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
     }

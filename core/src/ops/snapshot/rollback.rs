@@ -104,6 +104,8 @@ impl Operation for SnapshotRollback {
         Some(&self.placement)
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         rollback_nics::lock(
             Locks::within_cluster().exclusive(LockName::Instance(&self.instance)),

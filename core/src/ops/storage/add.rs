@@ -46,6 +46,8 @@ impl Operation for StorageAdd {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::ClusterParameters);
         self.groups.iter().fold(locks, |locks, group| locks.shared(LockName::Group(group)))

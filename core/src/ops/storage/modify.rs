@@ -82,6 +82,8 @@ impl Operation for StorageModify {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // Jobs use pools without naming them.
         if self.changes_pool() {

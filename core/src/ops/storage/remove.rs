@@ -36,6 +36,8 @@ impl Operation for StorageRemove {
         self.name.to_string()
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         // Jobs use pools without naming them.
         Locks::cluster()

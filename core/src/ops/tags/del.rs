@@ -39,6 +39,8 @@ impl Operation for TagsDel {
         KnownName::tagged(&mut self.object)
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         set::locks(&self.object)
     }

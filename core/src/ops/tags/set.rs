@@ -91,6 +91,8 @@ impl Operation for TagsSet {
         KnownName::tagged(&mut self.object)
     }
 
+    fn redact(&mut self) {}
+
     fn locks(&self) -> Locks {
         locks(&self.object)
     }

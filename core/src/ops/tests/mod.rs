@@ -5,3 +5,4 @@ mod defaults;
 mod hook_table_v1;
 mod hook_table_v2;
 mod hook_table_v2_rows;
+mod redact;
