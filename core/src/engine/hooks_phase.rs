@@ -296,7 +296,7 @@ fn post_outcome(job: &Job, rules: &Rules, local: &NodeName, reports: &[NodeRepor
         let message = format!("{}; all other steps succeeded", job.left_out.join("; "));
         return Outcome::Error(JobError { kind: ErrorKind::Failed, message, objections: Vec::new() });
     }
-    let is_part = matches!(job.submission.op, Op::ClusterVerify(_));
+    let is_part = job.submission.op.properties().post_hooks_decide;
     let objections = match is_part {
         true => fold_pre(rules, local, reports).objections,
         false => Vec::new(),

@@ -1,44 +1,12 @@
 //! Keeps long jobs from delaying others: decides which waiters may be overtaken, and which backups are interrupted.
 
 use super::{Engine, Job, Level, LogEntry, Now, Priority, Stage, Submission};
-use crate::{
-    calls::{Call, NodeCall},
-    ops::{InstanceStart, Op},
-};
+use crate::calls::{Call, NodeCall};
 
 /// The user of the jobs that the master submits itself.
 pub const MASTER_USER: &str = "muster-masterd";
 /// A job can be overtaken after it has waited this long for a lock. Bursts of short jobs keep their order.
 pub const STALLED_AFTER_MS: u64 = 2_000;
-
-impl Op {
-    /// Whether it is an automatic restart.
-    pub fn is_restart(&self) -> bool {
-        matches!(self, Op::InstanceStart(InstanceStart { restart_generation: Some(_), .. }))
-    }
-
-    /// Whether its duration depends on the size of a disk or of a guest's memory.
-    fn is_copy(&self) -> bool {
-        if let Op::InstanceModify(op) = self {
-            return op.template.is_some() || op.pool.is_some() || !op.disks.is_empty();
-        }
-        matches!(
-            self,
-            Op::BackupExport(_)
-                | Op::BackupVerify(_)
-                | Op::DisksReplace(_)
-                | Op::GanetiInstanceImport(_)
-                | Op::InstanceAdd(_)
-                | Op::InstanceMigrate(_)
-                | Op::InstanceMove(_)
-                | Op::InstanceReinstall(_)
-                | Op::MirrorAdd(_)
-                | Op::OsAdd(_)
-                | Op::SnapshotCreate(_)
-                | Op::SnapshotRollback(_)
-        )
-    }
-}
 
 impl Submission {
     /// Whether the master has submitted it itself.
@@ -48,19 +16,18 @@ impl Submission {
 
     /// Whether it is a short, urgent job of the master.
     pub(super) fn is_repair(&self) -> bool {
-        self.is_automatic() && self.priority == Priority::FIRST && !self.op.is_copy()
+        self.is_automatic() && self.priority == Priority::FIRST && !self.op.properties().is_copy
     }
 
     pub(super) fn interrupts_backups(&self) -> bool {
-        self.is_repair()
-            && (self.op.is_restart() || self.op.is_recovery() || matches!(self.op, Op::NodeFence(_)))
+        self.is_repair() && self.op.properties().rescue.is_some()
     }
 }
 
 impl Job {
     /// Whether it is a running backup, export or snapshot that is neither committed nor being undone.
     pub fn yields_to_recovery(&self) -> bool {
-        matches!(self.submission.op, Op::BackupExport(_) | Op::SnapshotCreate(_))
+        self.submission.op.properties().is_backup
             && matches!(self.stage(), Some(Stage::PreHooks | Stage::Step { .. } | Stage::Blocked { .. }))
     }
 
@@ -84,7 +51,7 @@ impl Engine {
     /// Grants the locks of the next job that can start.
     pub(super) fn grant_next(&mut self) -> Option<u64> {
         let taken = self.taken_slots();
-        let is_copy = |id| self.jobs[&id].submission.op.is_copy();
+        let is_copy = |id| self.jobs[&id].submission.op.properties().is_copy;
         let in_order = self.locks.grant(|slot| taken.leave_room(slot));
         in_order.or_else(|| self.locks.grant_overtaking(|slot| taken.leave_room(slot), is_copy))
     }

@@ -65,6 +65,7 @@ mod placing;
 mod plan;
 mod plan_parts;
 mod prepare;
+mod properties;
 mod schedule;
 mod snapshot;
 mod storage;
@@ -92,6 +93,7 @@ pub use hooks::{HookObject, HookRow, Hooks};
 pub use mirror::replica_check::{ReplicaCheck, ReplicaSource};
 pub use placing::{OpenRoles, PlacementOptions, Survey, resolved};
 pub use plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
+pub use properties::{GlobalGuard, Properties, Rescue};
 
 /// The kind of object on which an operation acts (`GANETI_OBJECT_TYPE`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -313,6 +315,14 @@ pub trait Operation: Sized {
     }
     /// Names the nodes of the open roles, and replaces any that were chosen before.
     fn set_nodes(&mut self, _primary: Option<NodeName>, _secondary: Option<NodeName>) {}
+    /// Returns what sets it apart for the engine and the master.
+    fn properties(&self) -> Properties {
+        Properties::default()
+    }
+    /// Lists the existing volumes that it adopts.
+    fn adopted(&self) -> Vec<&VolumeId> {
+        Vec::new()
+    }
     /// Removes what readers of the job must not see: secrets, and what the master has read from nodes for it.
     /// There is no default, so that a new operation cannot show a secret by omission.
     fn redact(&mut self);
@@ -367,23 +377,14 @@ macro_rules! operations {
                 self.row().title_of(&self.target())
             }
 
-            /// Who may ask for it, its parameters included.
-            pub fn submitter(&self) -> Submitter {
-                if let Op::NodeModify(NodeModify { master_candidate: Some(_), .. }) = self {
-                    return Submitter::Admin;
-                }
-                if self.adopted().is_empty() { self.row().submitter } else { Submitter::Admin }
+            /// See [`Operation::properties`].
+            pub fn properties(&self) -> Properties {
+                match self { $(Op::$name(op) => op.properties(),)+ }
             }
 
-            /// Whether global scripts are asked before it. Where it only records what is so already, a denial would
-            /// leave the configuration wrong and prevent nothing.
-            pub fn asks_global_scripts(&self) -> bool {
-                !matches!(self, Op::MirrorsSettle(_))
-            }
-
-            /// Whether it is the failover of an automatic recovery.
-            pub fn is_recovery(&self) -> bool {
-                matches!(self, Op::InstanceFailover(InstanceFailover { recover_generation: Some(_), .. }))
+            /// See [`Operation::adopted`].
+            pub fn adopted(&self) -> Vec<&VolumeId> {
+                match self { $(Op::$name(op) => op.adopted(),)+ }
             }
 
             /// Returns the operation as readers may see it.

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use uuid::Uuid;
 
-use super::{CheckInput, Op, Plan, Refusal, lookup, plan_parts};
+use super::{CheckInput, Plan, Refusal, lookup, plan_parts};
 use crate::{
     calls::{Call, Image, NodeCall, VolumeCall},
     devices::{DeviceChange, DiskSettings},
@@ -13,25 +13,6 @@ use crate::{
     names::NodeName,
     storage::{PoolName, VolumeId, VolumeInfo, VolumeRef, VolumeRequest},
 };
-
-impl Op {
-    fn disk_settings(&self) -> Vec<&DiskSettings> {
-        if let Op::InstanceAdd(add) = self {
-            add.disks.iter().collect()
-        } else if let Op::InstanceMultiAlloc(batch) = self {
-            batch.instances.iter().flat_map(|add| &add.disks).collect()
-        } else if let Op::InstanceModify(modify) = self {
-            settings_of(&modify.disks).collect()
-        } else {
-            Vec::new()
-        }
-    }
-
-    /// Lists the existing volumes that it adopts.
-    pub fn adopted(&self) -> Vec<&VolumeId> {
-        self.disk_settings().into_iter().filter_map(|disk| disk.volume.adopt.as_ref()).collect()
-    }
-}
 
 pub(super) fn settings_of(changes: &[DeviceChange<DiskSettings>]) -> impl Iterator<Item = &DiskSettings> {
     changes.iter().filter_map(|change| change.parts().2)

@@ -7,7 +7,7 @@ use crate::{
     engine::{Awaited, CallId, CallStep, Effect, Engine, Now},
     model::Instance,
     names::{AllocatorName, NodeName},
-    ops::{Op, OpenRoles, Refusal},
+    ops::{OpenRoles, Refusal},
     placement::{
         Nodes,
         iallocator::{Question, Task},
@@ -57,8 +57,7 @@ impl Engine {
         let survey = self.survey(id, &BTreeMap::new())?;
         let job = &self.jobs[&id];
         let group = job.submission.op.placement().and_then(|options| options.group.clone());
-        let (roles, is_new) =
-            (job.open_roles(), matches!(job.submission.op, Op::InstanceAdd(_) | Op::DisksRecreate(_)));
+        let (roles, is_new) = (job.open_roles(), job.submission.op.properties().allocates);
         let (cluster, ledger, claims) = self.claims(id);
         let (mut cluster, hosts) = (cluster.clone(), ledger.hosts().clone());
         claims.for_each(|claim| cluster.instances.insert(claim.name.clone(), claim.clone()));

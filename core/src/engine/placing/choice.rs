@@ -7,7 +7,7 @@ use crate::{
     locks::LockName,
     model::{Cluster, Instance},
     names::NodeName,
-    ops::{Op, OpenRoles, Prepared, Refusal, Survey},
+    ops::{OpenRoles, Prepared, Refusal, Survey},
     placement::{Choice, Guest, Ledger, Model, Nodes},
 };
 
@@ -84,7 +84,7 @@ impl Engine {
         }
         let is_automatic = job.open_roles().is_some() || job.submission.op.is_recovery();
         let tolerated = options.tolerated(cluster, before, &after.primary, is_automatic);
-        let is_live = matches!(job.submission.op, Op::InstanceMigrate(_)) && after.up;
+        let is_live = job.submission.op.properties().moves_live && after.up;
         self.model(id).check(&guest, &nodes, is_live, tolerated).map_err(Refusal)
     }
 

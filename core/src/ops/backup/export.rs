@@ -16,8 +16,8 @@ use crate::{
     },
     names::{InstanceName, NodeName, ScheduleName},
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, guest, hooks, lookup,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal,
+        Row, Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, StartOptions},
         plan_parts, volumes,
     },
@@ -210,6 +210,10 @@ impl Operation for BackupExport {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, is_backup: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster()

@@ -9,8 +9,8 @@ use crate::{
     model::{Cluster, Export},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples,
-        lookup,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
+        Submitter, examples, lookup,
     },
 };
 
@@ -45,6 +45,10 @@ impl Operation for BackupVerify {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster()

@@ -8,8 +8,8 @@ use crate::{
     locks::Locks,
     model::Cluster,
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks,
+        CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Properties, Refusal, Row,
+        Submitter, examples, hooks,
     },
 };
 
@@ -35,6 +35,10 @@ impl Operation for ClusterVerify {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { post_hooks_decide: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster()

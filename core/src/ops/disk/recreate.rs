@@ -14,8 +14,8 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
-        Refusal, Row, Submitter, examples, hooks, lookup, mirror::mirroring, network::allocation, plan_parts,
-        volumes,
+        Properties, Refusal, Row, Submitter, examples, hooks, lookup, mirror::mirroring, network::allocation,
+        plan_parts, volumes,
     },
     storage::VolumeRef,
 };
@@ -134,6 +134,10 @@ impl Operation for DisksRecreate {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { allocates: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));

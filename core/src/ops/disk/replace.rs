@@ -13,7 +13,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, MirrorsSync, ObjectKind, OpenRoles, Operation,
-        PlacementOptions, Plan, Refusal, Row, Submitter, examples, hooks, lookup,
+        PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, hooks, lookup,
         mirror::mirroring::{self, Replica},
         network::allocation,
         plan_parts, volumes,
@@ -194,6 +194,10 @@ impl Operation for DisksReplace {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));

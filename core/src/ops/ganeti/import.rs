@@ -16,8 +16,9 @@ use crate::{
     model::{Cluster, Custody, Instance, Tracked},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, InstanceStart, IpChange, ObjectKind, Operation, Plan, Refusal, Row,
-        SubmitContext, Submitter, guest, hooks, lookup, mirror::mirroring, network::allocation, plan_parts,
+        CheckInput, HookRow, Hooks, InstanceStart, IpChange, ObjectKind, Operation, Plan, Properties,
+        Refusal, Row, SubmitContext, Submitter, guest, hooks, lookup, mirror::mirroring, network::allocation,
+        plan_parts,
     },
     spec::GuestSpec,
 };
@@ -103,6 +104,10 @@ impl Operation for GanetiInstanceImport {
 
     fn redact(&mut self) {
         self.found = None;
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -14,12 +14,12 @@ use crate::{
     names::{InstanceName, NodeName, OsName},
     ops::{
         CheckInput, HookRow, Hooks, ImportSource, KnownName, ObjectKind, OpenRoles, Operation,
-        PlacementOptions, Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup,
+        PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, StartOptions},
         plan_parts, volumes,
     },
     params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
-    storage::{PoolName, VolumeRequest},
+    storage::{PoolName, VolumeId, VolumeRequest},
     tags::Tags,
 };
 
@@ -297,6 +297,14 @@ impl Operation for InstanceAdd {
         self.cloud_init.redact();
         self.os_params_private = self.os_params_private.redacted();
         self.os_params_secret.0 = self.os_params_secret.0.redacted();
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, allocates: true, ..Properties::default() }
+    }
+
+    fn adopted(&self) -> Vec<&VolumeId> {
+        self.disks.iter().filter_map(|disk| disk.volume.adopt.as_ref()).collect()
     }
 
     fn locks(&self) -> Locks {

@@ -14,7 +14,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, Condition, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
-        Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup,
+        Plan, Properties, Refusal, Rescue, Row, Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, Replica, StartOptions},
         node::fencing::{self, OldPrimary},
         plan_parts, volumes,
@@ -178,6 +178,10 @@ impl Operation for InstanceFailover {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { rescue: self.recover_generation.map(|_| Rescue::Recovery), ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));

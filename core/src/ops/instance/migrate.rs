@@ -13,7 +13,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
-        Refusal, Row, Submitter, examples, hooks,
+        Properties, Refusal, Row, Submitter, examples, hooks,
         instance::{
             live,
             r#move::{self, InstanceMove},
@@ -178,6 +178,10 @@ impl Operation for InstanceMigrate {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, moves_live: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));

@@ -20,12 +20,12 @@ use crate::{
     names::{InstanceName, NetworkName, NodeName, OsName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
-        Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup, mirror::mirroring, plan_parts,
-        volumes,
+        Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks, lookup, mirror::mirroring,
+        plan_parts, volumes,
     },
     params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
     spec::GuestSpec,
-    storage::PoolName,
+    storage::{PoolName, VolumeId},
 };
 
 /// The operation that modifies an instance. Absent fields are left unchanged.
@@ -306,6 +306,17 @@ impl Operation for InstanceModify {
     fn redact(&mut self) {
         self.cloud_init.redact();
         self.os_params_private = self.os_params_private.redacted();
+    }
+
+    fn properties(&self) -> Properties {
+        Properties {
+            is_copy: self.template.is_some() || self.pool.is_some() || !self.disks.is_empty(),
+            ..Properties::default()
+        }
+    }
+
+    fn adopted(&self) -> Vec<&VolumeId> {
+        volumes::settings_of(&self.disks).filter_map(|disk| disk.volume.adopt.as_ref()).collect()
     }
 
     fn locks(&self) -> Locks {

@@ -12,7 +12,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
-        Plan, Refusal, Row, Submitter, examples, guest, hooks, lookup,
+        Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, StartOptions},
         network::allocation,
         plan_parts, volumes,
@@ -101,6 +101,10 @@ impl Operation for InstanceMove {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));

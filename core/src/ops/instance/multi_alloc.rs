@@ -75,6 +75,10 @@ impl Operation for InstanceMultiAlloc {
         self.instances.iter_mut().for_each(Operation::redact);
     }
 
+    fn adopted(&self) -> Vec<&VolumeId> {
+        self.instances.iter().flat_map(Operation::adopted).collect()
+    }
+
     fn locks(&self) -> Locks {
         // Each creation repeats its check under its own locks.
         Locks::within_cluster()

@@ -10,8 +10,8 @@ use crate::{
     model::{Cluster, Instance},
     names::{InstanceName, OsName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, guest, hooks, mirror::mirroring, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row,
+        Submitter, examples, guest, hooks, mirror::mirroring, plan_parts,
     },
     params::{OsParams, ParamChange, PrivateOsParams, SecretOsParams},
 };
@@ -86,6 +86,10 @@ impl Operation for InstanceReinstall {
         self.cloud_init.redact();
         self.os_params_private = self.os_params_private.redacted();
         self.os_params_secret.0 = self.os_params_secret.0.redacted();
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -9,8 +9,8 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, guest, hooks,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Rescue, Row,
+        Submitter, examples, guest, hooks,
         mirror::mirroring::{self, StartOptions},
         plan_parts, volumes,
     },
@@ -130,6 +130,10 @@ impl Operation for InstanceStart {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { rescue: self.restart_generation.map(|_| Rescue::Restart), ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))

@@ -13,8 +13,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup, network::allocation, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
+        Refusal, Row, Submitter, examples, hooks, lookup, network::allocation, plan_parts,
     },
 };
 
@@ -82,6 +82,10 @@ impl Operation for MirrorAdd {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster()

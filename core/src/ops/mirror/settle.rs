@@ -10,8 +10,8 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup,
-        plan_parts,
+        CheckInput, GlobalGuard, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter,
+        examples, lookup, plan_parts,
     },
 };
 
@@ -43,6 +43,10 @@ impl Operation for MirrorsSettle {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { global_guard: GlobalGuard::Skipped, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))

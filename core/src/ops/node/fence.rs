@@ -10,8 +10,8 @@ use crate::{
     model::{Cluster, NodeMode},
     names::NodeName,
     ops::{
-        CheckInput, Condition, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext,
-        Submitter, examples, lookup, plan_parts,
+        CheckInput, Condition, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Rescue, Row,
+        SubmitContext, Submitter, examples, lookup, plan_parts,
     },
 };
 
@@ -44,6 +44,10 @@ impl Operation for NodeFence {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { rescue: Some(Rescue::Fence), ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Node(&self.name))

@@ -11,8 +11,8 @@ use crate::{
     model::{Cluster, Node, NodeMode},
     names::NodeName,
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, addresses, examples, hooks, lookup,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal,
+        Row, Submitter, addresses, examples, hooks, lookup,
         plan_parts::{candidate_add, candidate_remove},
     },
     recovery::is_covered,
@@ -100,6 +100,10 @@ impl Operation for NodeModify {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { needs_admin: self.master_candidate.is_some(), ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         let locks =

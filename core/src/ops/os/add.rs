@@ -10,8 +10,8 @@ use crate::{
     model::Cluster,
     names::{NodeName, OsName},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup,
-        plan_parts,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples,
+        lookup, plan_parts,
     },
     os_image::{IMAGES_MAX, ImageContent, OsImage},
 };
@@ -68,6 +68,10 @@ impl Operation for OsAdd {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, changes_images: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Image(&self.name)).shared(LockName::Node(&self.node))

@@ -8,7 +8,7 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::OsName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples, lookup},
     os_image::OsImage,
 };
 
@@ -36,6 +36,10 @@ impl Operation for OsRemove {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { changes_images: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         // A reinstallation uses an image without naming it, so it cannot lock the image.

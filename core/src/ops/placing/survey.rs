@@ -106,7 +106,7 @@ impl Survey {
             )
         } else {
             // Lost disks may be created anew where they were.
-            let current = before.filter(|_| !matches!(op, Op::DisksRecreate(_)));
+            let current = before.filter(|_| !op.properties().allocates);
             (
                 before,
                 current.map(|it| [vec![it.primary.clone()], it.secondaries()].concat()).unwrap_or_default(),
@@ -146,7 +146,7 @@ impl Survey {
             refusals.into_iter().map(|(group, refusal)| (format!("group {}", group.name), refusal.0)),
         );
         let Some(instance) = found else { return Err(too_few(roles, &excluded)) };
-        let is_live = matches!(op, Op::InstanceMigrate(_)) && instance.up;
+        let is_live = op.properties().moves_live && instance.up;
         let request = Request { guest: Guest::of(given.cluster, &instance), is_live, candidates, excluded };
         Ok(Survey { roles, instance, request })
     }

@@ -13,8 +13,8 @@ use crate::{
     model::{Cluster, Consistency, Disk, Instance, Snapshot},
     names::{InstanceName, SnapshotName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext,
-        Submitter, backup::export::exported_nics, examples, hooks, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row,
+        SubmitContext, Submitter, backup::export::exported_nics, examples, hooks, plan_parts,
     },
 };
 
@@ -66,6 +66,10 @@ impl Operation for SnapshotCreate {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, is_backup: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))

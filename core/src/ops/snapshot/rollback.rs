@@ -16,8 +16,9 @@ use crate::{
     model::{Cluster, CopyState, Disk, ExportedNic, Instance, Snapshot},
     names::{InstanceName, SnapshotName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Refusal, Row,
-        SubmitContext, Submitter, examples, guest, hooks, lookup, mirror::mirroring, plan_parts, volumes,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
+        Refusal, Row, SubmitContext, Submitter, examples, guest, hooks, lookup, mirror::mirroring,
+        plan_parts, volumes,
     },
 };
 
@@ -105,6 +106,10 @@ impl Operation for SnapshotRollback {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         rollback_nics::lock(

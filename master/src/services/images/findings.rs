@@ -13,7 +13,7 @@ pub(crate) async fn image_findings(
     reached: &BTreeSet<NodeName>,
 ) -> Vec<v1::VerifyFinding> {
     let is_changing = || {
-        let changes_images = |op: &Op| matches!(op, Op::OsAdd(_) | Op::OsRemove(_));
+        let changes_images = |op: &Op| op.properties().changes_images;
         handle.view.jobs().iter().any(|view| changes_images(&view.job.submission.op) && view.job.alive())
     };
     let (was_changing, Some(before)) = (is_changing(), handle.view.cluster()) else { return Vec::new() };

@@ -1,0 +1,64 @@
+//! The properties by which the engine and the master treat an operation, in place of lists of operations.
+
+use super::{Op, Submitter};
+
+/// The properties of an operation that may depend on its parameters. Most operations have none of them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Properties {
+    /// Its parameters need the role admin, whatever its row says.
+    pub needs_admin: bool,
+    pub global_guard: GlobalGuard,
+    /// Its duration depends on the size of a disk or of a guest's memory.
+    pub is_copy: bool,
+    /// It only reads an instance's disks, so a rescue may interrupt it.
+    pub is_backup: bool,
+    pub rescue: Option<Rescue>,
+    /// A guest that is up keeps running while its primary node changes.
+    pub moves_live: bool,
+    /// It gives an instance new disks, so any node can take it, including its present ones.
+    pub allocates: bool,
+    /// It adds or removes image files on nodes.
+    pub changes_images: bool,
+    /// The results of its post scripts are part of its own (hook rule R7).
+    pub post_hooks_decide: bool,
+}
+
+/// How `global-pre.d` applies to an operation. `docs/hooks/writing.md` lists the exceptions.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum GlobalGuard {
+    #[default]
+    Applies,
+    /// The operation records what is so already. A denial would only leave the configuration wrong.
+    Skipped,
+}
+
+/// A step in bringing a failed guest back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rescue {
+    Restart,
+    Fence,
+    Recovery,
+}
+
+impl Op {
+    /// Who may ask for it, its parameters included.
+    pub fn submitter(&self) -> Submitter {
+        let needs_admin = self.properties().needs_admin || !self.adopted().is_empty();
+        if needs_admin { Submitter::Admin } else { self.row().submitter }
+    }
+
+    /// Whether `global-pre.d` runs before it.
+    pub fn asks_global_scripts(&self) -> bool {
+        self.properties().global_guard != GlobalGuard::Skipped
+    }
+
+    /// Whether it is an automatic restart.
+    pub fn is_restart(&self) -> bool {
+        self.properties().rescue == Some(Rescue::Restart)
+    }
+
+    /// Whether it is the failover of an automatic recovery.
+    pub fn is_recovery(&self) -> bool {
+        self.properties().rescue == Some(Rescue::Recovery)
+    }
+}
