@@ -67,7 +67,8 @@ impl Job {
             Some(_) => self.deferral.is_some(),
             None => !verdict.deferrals.is_empty(),
         };
-        waits && verdict.objections.is_empty() && !self.submission.dry_run
+        let is_masters_silence = |it: &Objection| it.reason.is_some() && it.reason == verdict.master_unasked;
+        waits && verdict.objections.iter().all(is_masters_silence) && !self.submission.dry_run
     }
 
     fn log_while_deferred(&mut self, level: Level, text: String, now: Now) {

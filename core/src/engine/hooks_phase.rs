@@ -12,7 +12,7 @@ use crate::{
         limit_output,
     },
     names::NodeName,
-    ops::{GLOBAL_PREFIX, Op, Prepared},
+    ops::{GLOBAL_PREFIX, GlobalGuard, Op, Prepared},
 };
 
 /// The input of a phase's scripts, which is the same on all nodes.
@@ -198,7 +198,14 @@ impl Engine {
         // The guard of a failover is on the node that is to be the master.
         let op = &self.jobs[&id].submission.op;
         let master = if let Op::MasterFailover(failover) = op { &failover.new_master } else { &self.local };
-        fold_pre(&rules(prepared, HookPhase::Pre, &self.local), master, reports)
+        let rules = rules(prepared, HookPhase::Pre, &self.local);
+        let rules = match op.properties().global_guard {
+            GlobalGuard::Applies => {
+                rules.with_guard(&prepared.policy, &HookPhase::Pre.directory(GLOBAL_PREFIX), &self.local)
+            }
+            GlobalGuard::IfReachable | GlobalGuard::Skipped => rules.with_outside(&self.local),
+        };
+        fold_pre(&rules, master, reports)
     }
 
     fn pre_done(&mut self, id: u64, mut reports: Vec<NodeReport>, duration_ms: u64, now: Now) {

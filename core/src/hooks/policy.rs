@@ -199,6 +199,11 @@ impl HookPolicy {
         }
     }
 
+    /// Whether `unreachable=deny` is set on the directory itself.
+    pub fn fails_closed(&self, directory: &str) -> bool {
+        self.directories.get(directory).is_some_and(|own| own.unreachable == Some(OnUnreachable::Deny))
+    }
+
     /// Returns the timing of deferrals by the scripts of a directory.
     pub fn defer_limits(&self, directory: &str) -> DeferLimits {
         let own = self.directories.get(directory);

@@ -28,7 +28,7 @@ pub struct Verdict {
     pub objections: Vec<Objection>,
     /// The scripts that ask for the job to be deferred (W1).
     pub deferrals: Vec<Objection>,
-    /// Set when the executing master's own node gave no answer (R5): a failure, not a denial.
+    /// Set when the executing master's own node gave no answer (R5): a failure, unless R11 makes it an objection too.
     pub master_unasked: Option<String>,
     /// Lines for the job's log.
     pub warnings: Vec<String>,
@@ -41,24 +41,34 @@ pub struct Rules {
     global: HookPolicy,
     /// A node outside of the operation's set, which runs the global directory alone.
     outside: Option<NodeName>,
+    /// A node whose silence denies, whatever set it is in, and the directory whose policy says so.
+    guarding: Option<(NodeName, String)>,
 }
 
 impl Rules {
     pub fn new(policy: &HookPolicy, own: &str, global: &str) -> Self {
-        Rules { own: policy.of(own), global: policy.of(global), outside: None }
+        Rules { own: policy.of(own), global: policy.of(global), outside: None, guarding: None }
     }
 
     /// Of the global directory, where the operation has none of its own: silence denies nothing.
     pub fn global_alone(policy: &HookPolicy, global: &str) -> Self {
         let global = policy.of(global);
         let own = HookPolicy { master_required: false, unreachable: OnUnreachable::Allow, ..global.clone() };
-        Rules { own, global, outside: None }
+        Rules { own, global, outside: None, guarding: None }
     }
 
     /// The same where a node outside of the operation's set runs the global directory alone: its silence denies nothing.
     #[must_use]
     pub fn with_outside(self, node: &NodeName) -> Self {
         Rules { outside: Some(node.clone()), ..self }
+    }
+
+    /// Makes the silence of the master's node deny, if `unreachable=deny` is set on a directory that only
+    /// this node runs. The cluster's default does not count (hook rule R11).
+    #[must_use]
+    pub fn with_guard(self, policy: &HookPolicy, directory: &str, master: &NodeName) -> Self {
+        let guarding = policy.fails_closed(directory).then(|| (master.clone(), directory.to_owned()));
+        Rules { guarding, ..self }
     }
 
     /// What holds for a script: the name of one of the global directory has the directory before it.
@@ -114,6 +124,15 @@ fn fold_pre_node(
         }
     }
     let silence = silence?;
+    if let Some((_, directory)) = rules.guarding.as_ref().filter(|(guarding, _)| guarding == node) {
+        let reason = format!(
+            "{silence}, and {directory} has the policy unreachable=deny; start muster-noded there, or have \
+             an admin run: gnt-hooks policy set {directory} unreachable=allow"
+        );
+        verdict.master_unasked = Some(reason.clone());
+        verdict.objections.push(of_node(reason));
+        return None;
+    }
     if rules.outside.as_ref() == Some(node) {
         return Some(silence);
     }

@@ -28,6 +28,8 @@ pub struct Properties {
 pub enum GlobalGuard {
     #[default]
     Applies,
+    /// The scripts can deny the operation, but their node's silence cannot: it is the way out of rule R11.
+    IfReachable,
     /// The operation records what is so already. A denial would only leave the configuration wrong.
     Skipped,
 }

@@ -111,6 +111,7 @@ impl Engine {
             Some(_) => Rules::new(&prepared.policy, PLACE_DIRECTORY, PLACE_DIRECTORY),
             None => Rules::global_alone(&prepared.policy, PLACE_DIRECTORY),
         };
+        let rules = rules.with_guard(&prepared.policy, PLACE_DIRECTORY, &self.local);
         limit_output(&prepared.policy, &mut reports);
         let verdict = fold_pre(&rules, &self.local, &reports);
         let error = |kind, message| Outcome::Error(JobError { kind, message, objections: Vec::new() });

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     hooks::{
-        BUDGET_MS_MIN, DirectoryPolicy, HookPhase, HookPolicy, HooksVersion, KILL_DEFAULT_MS, WARN_DEFAULT_MS,
+        BUDGET_MS_MIN, DirectoryPolicy, HookPhase, HookPolicy, HooksVersion, KILL_DEFAULT_MS, OnUnreachable,
+        PLACE_DIRECTORY, WARN_DEFAULT_MS,
     },
     ops::{
         ClusterDestroy, ClusterInit, ClusterVerify, GLOBAL_PREFIX, Operation, Refusal, SYNC_PREFIX,
@@ -29,6 +30,16 @@ pub struct DirectoryChange {
     pub reset: bool,
     /// What is set; the rest stays.
     pub set: DirectoryPolicy,
+}
+
+impl DirectoryChange {
+    /// Whether it does nothing but set `unreachable=allow` on a directory of hook rule R11.
+    pub(super) fn only_lifts_guard(&self) -> bool {
+        let allow = DirectoryPolicy { unreachable: Some(OnUnreachable::Allow), ..DirectoryPolicy::default() };
+        let is_guard =
+            self.directory == PLACE_DIRECTORY || self.directory == HookPhase::Pre.directory(GLOBAL_PREFIX);
+        is_guard && !self.reset && self.set == allow
+    }
 }
 
 /// A change of hook time limits. Absent fields are left unchanged.
@@ -185,7 +196,7 @@ fn check_unreachable(directory: &str, set: &DirectoryPolicy) -> Result<(), Refus
     let is_asked = directory.ends_with(&HookPhase::Pre.directory(""))
         && directory != HookPhase::Pre.directory(SYNC_PREFIX);
     match set.unreachable {
-        Some(_) if !is_asked => Err(Refusal(format!(
+        Some(_) if !is_asked && directory != PLACE_DIRECTORY => Err(Refusal(format!(
             "`unreachable` has no effect in {directory}: its scripts cannot deny an operation"
         ))),
         Some(_) | None => Ok(()),

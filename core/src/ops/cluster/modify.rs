@@ -15,8 +15,8 @@ use crate::{
     model::Cluster,
     node_access::NodeAccessChange,
     ops::{
-        Change, CheckInput, DirectoryChange, HookLimitsChange, HookRow, Hooks, ObjectKind, Operation, Plan,
-        Refusal, Row, Submitter, addresses, examples, hooks,
+        Change, CheckInput, DirectoryChange, GlobalGuard, HookLimitsChange, HookRow, Hooks, ObjectKind,
+        Operation, Plan, Properties, Refusal, Row, Submitter, addresses, examples, hooks,
     },
     params::ParamChange,
 };
@@ -93,6 +93,14 @@ impl ClusterModify {
         }
     }
 
+    /// Whether it does nothing but set `unreachable=allow` on directories that only the master's node runs.
+    fn only_lifts_guard(&self) -> bool {
+        let directories = self.hook_limits.directories.clone();
+        let lifts = !directories.is_empty() && directories.iter().all(DirectoryChange::only_lifts_guard);
+        let hook_limits = HookLimitsChange { directories, ..HookLimitsChange::default() };
+        lifts && *self == ClusterModify { hook_limits, ..ClusterModify::default() }
+    }
+
     fn master_address(&self, cluster: &Cluster) -> Result<Option<MasterAddress>, Refusal> {
         let before = cluster.master_address.as_ref();
         let ip = match &self.master_ip {
@@ -141,6 +149,12 @@ impl Operation for ClusterModify {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        let global_guard =
+            if self.only_lifts_guard() { GlobalGuard::IfReachable } else { GlobalGuard::Applies };
+        Properties { global_guard, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::ClusterParameters);
