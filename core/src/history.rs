@@ -2,7 +2,7 @@
 //! each node that did not respond.
 
 use crate::{
-    engine::{Job, LogEntry},
+    engine::{DirectoryRun, Job, LogEntry},
     hooks::{Class, HookPhase, HookPolicy, NodeAnswer, NodeReport, ScriptOutcome, ScriptResult},
     names::NodeName,
     ops::GLOBAL_PREFIX,
@@ -128,6 +128,12 @@ pub fn hook_runs(job: &Job) -> Vec<HookRun> {
         reports.iter().for_each(|report| rows.of_node(report, &mut runs));
         runs[before..].sort_by_key(|run: &HookRun| run.time_ms);
     }
+    for run in &job.other_runs {
+        let rows = Rows { job, phase: HookPhase::Pre, since_ms: run.started_ms, other: Some(run) };
+        let later = runs.split_off(runs.iter().take_while(|it| it.time_ms < run.started_ms).count());
+        run.reports.iter().for_each(|report| rows.of_node(report, &mut runs));
+        runs.extend(later);
+    }
     runs
 }
 
@@ -136,6 +142,8 @@ struct Rows<'a> {
     job: &'a Job,
     phase: HookPhase,
     since_ms: u64,
+    /// The run, if it belongs to no phase of the job.
+    other: Option<&'a DirectoryRun>,
 }
 
 impl<'a> Rows<'a> {
@@ -150,7 +158,7 @@ impl<'a> Rows<'a> {
             HookPhase::Pre => job.started_ms,
             HookPhase::Post | HookPhase::Failed => job.work_ended_ms.or(job.ended_ms).or(job.started_ms),
         };
-        Rows { job, phase, since_ms: noted.or(began).unwrap_or(job.submission.context.now_ms) }
+        Rows { job, phase, since_ms: noted.or(began).unwrap_or(job.submission.context.now_ms), other: None }
     }
 
     /// The directory that a node ran for the operation itself; the global one where it ran none.
@@ -168,7 +176,7 @@ impl<'a> Rows<'a> {
     }
 
     fn of_node(&self, report: &NodeReport, runs: &mut Vec<HookRun>) {
-        let own = self.own_directory(&report.node);
+        let own = self.other.map_or_else(|| self.own_directory(&report.node), |run| run.directory.clone());
         let mut time_ms = self.since_ms;
         for script in report.scripts() {
             runs.push(self.script(&report.node, &own, script, time_ms));
@@ -197,6 +205,7 @@ impl<'a> Rows<'a> {
     fn script(&self, node: &NodeName, own: &str, script: &ScriptResult, time_ms: u64) -> HookRun {
         let base = self.row(node, own, Some(&script.name), time_ms);
         let policy = self.job.prepared().map(|prepared| prepared.policy.of(&base.directory));
+        let policy = self.other.map(|run| run.policy.clone()).or(policy);
         let outcome = RunOutcome::of(&script.outcome, &policy.unwrap_or_default());
         let duration_ms = match script.outcome {
             ScriptOutcome::NotBegun { .. } => None,

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    CallStep, Deferral, ErrorKind, INTERRUPTIONS_MAX, JobError, JobPlacement, Outcome, PlacingStep,
+    CallStep, Deferral, DirectoryRun, ErrorKind, INTERRUPTIONS_MAX, JobError, JobPlacement, Outcome,
+    PlacingStep,
     queue::{Dependency, Priority},
 };
 use crate::{
@@ -315,6 +316,9 @@ pub struct Job {
     /// The history of its placement, if it had nodes to choose or scripts to ask about them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<Box<JobPlacement>>,
+    /// The last run of each directory that belongs to none of its phases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_runs: Vec<DirectoryRun>,
 }
 
 /// A job's status, as lists show it.
@@ -379,6 +383,7 @@ impl Job {
             children: Vec::new(),
             deferral: None,
             placement: None,
+            other_runs: Vec::new(),
         }
     }
 

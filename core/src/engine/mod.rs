@@ -47,6 +47,7 @@ mod lost_commits;
 mod lost_replicas;
 mod new_master;
 mod operation_file;
+mod other_runs;
 mod outcome;
 mod placing;
 mod precedence;
@@ -78,6 +79,7 @@ pub use job::{
 pub use job_filter::{FilterAction, FilterRule, JOB_FILTERS_MAX, JobFilter, deciding_filter};
 pub use lost_replicas::ReplicaLoss;
 pub use new_master::ROUND_ATTEMPTS;
+pub use other_runs::DirectoryRun;
 pub use outcome::{ErrorKind, JobError, Outcome};
 pub use placing::{AllocatorCall, DENIALS_MAX, JobPlacement, PlacingStep};
 pub use precedence::{MASTER_USER, STALLED_AFTER_MS};
@@ -135,6 +137,8 @@ pub enum Input {
     GiveUp(u64),
     /// A node's part in a phase of hooks.
     HooksAnswered(CallId, NodeReport),
+    /// A step of this job has run a hook directory.
+    DirectoryRan(u64, Box<DirectoryRun>),
     /// A step's, an undo's or a job's cleanup's end.
     CallAnswered(CallId, CallAnswer),
     /// Leftover cleanups and missed post runs are to be tried again, and nodes that did not confirm the end of a call are to be asked again.
@@ -432,6 +436,7 @@ impl Engine {
             Input::GiveUp(job) => self.give_up(job, now),
             Input::HooksAnswered(call, report) => self.hooks_answered(&call, report, now),
             Input::CallAnswered(call, answer) => self.call_answered(&call, answer, now),
+            Input::DirectoryRan(job, run) => self.record_run(job, *run),
             Input::Retry => {
                 self.retry();
                 self.deliver_all(now);

@@ -99,6 +99,7 @@ fn p4_placement_scripts_rule_out_chosen_and_named_nodes_with_reasons() {
         .does_not_say("licence");
     cluster.ok("instance modify -m 200M web");
     cluster.ok("hooks list").says(&[PLACE, "10-site"]);
+    cluster.ok("hooks history").says(&[PLACE, "10-site"]);
     cluster
         .ok(&format!("hooks lint {}", cluster.node_dir(1).join("hooks").display()))
         .does_not_say("never run");

@@ -38,6 +38,7 @@ fn a_roll_stops_at_the_first_failure_and_is_resumed() {
         "--resume",
         "pending: node3, node1",
     ]);
+    cluster.ok("hooks history --failed").says(&[SCRIPTS, "05-upgrade", "node2"]);
     assert!(runs(&cluster).is_empty(), "no later script runs");
     assert_eq!(cluster.instance("web1").primary, "node3");
     cluster.gnt("cluster verify").says(&["ECLUSTERROLL"]);

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use super::PlacingStep;
 use crate::{
-    engine::{CallId, CallStep, Engine, ErrorKind, HooksCall, JobError, Level, Now, Outcome, Stage},
+    engine::{
+        CallId, CallStep, DirectoryRun, Engine, ErrorKind, HooksCall, JobError, Level, Now, Outcome, Stage,
+    },
     hooks::{
         HookPhase, NodeAnswer, NodeReport, PLACE_DIRECTORY, PLACE_PREFIX, Rules, ScriptResult, fold_pre,
         limit_output,
@@ -93,6 +95,10 @@ impl Engine {
     pub(in crate::engine) fn scripts_done(&mut self, id: u64, mut reports: Vec<NodeReport>, now: Now) {
         let silent = reports.iter().filter(|report| !matches!(report.answer, NodeAnswer::Answered(_)));
         self.job_mut(id).placement_mut().unanswered.extend(silent.map(|report| report.node.clone()));
+        let job = &self.jobs[&id];
+        let (started_ms, policy) =
+            (job.started_ms.unwrap_or(now.wall_ms), job.work().0.policy.of(PLACE_DIRECTORY));
+        self.record_run(id, DirectoryRun::new(PLACE_DIRECTORY, started_ms, policy, reports.clone()));
         if self.stop_if_unwanted(id, now) {
             return;
         }

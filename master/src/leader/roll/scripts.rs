@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use futures::future::try_join_all;
 use muster_core::{
     calls::Output,
+    engine::{DirectoryRun, Input},
     hooks::{
         ExitCodes, HookPhase, HookPolicy, NodeAnswer, Objection, OnError, OnTimeout, ROLL_DIRECTORY,
         ROLL_PREFIX, ScriptOutcome,
@@ -16,6 +17,7 @@ use muster_core::{
     ops::roll_env,
     text::{duration, visible_line},
 };
+use muster_host::wall_clock_ms;
 
 use super::readiness::pause;
 use crate::{
@@ -99,9 +101,20 @@ impl ScriptRun<'_> {
 
     /// Waits for the end of the scripts. Returns the interruption, if they ended in a way that only a reboot excuses.
     async fn scripts(&self, request: &RunHooks) -> Result<Option<String>, String> {
-        let mut lost_since = None;
+        let (started_ms, mut lost_since) = (wall_clock_ms(), None);
         let result = loop {
-            match self.handle.nodes.run_hooks(&self.node, request, None).await.answer {
+            let report = self.handle.nodes.run_hooks(&self.node, request, None).await;
+            // What the scripts reported before a reboot is all that will be known of them.
+            if lost_since.is_none() || matches!(report.answer, NodeAnswer::Answered(_)) {
+                let run = DirectoryRun::new(
+                    ROLL_DIRECTORY,
+                    started_ms,
+                    request.policy.clone(),
+                    vec![report.clone()],
+                );
+                self.handle.answer(Input::DirectoryRan(request.job, Box::new(run))).await;
+            }
+            match report.answer {
                 NodeAnswer::Answered(result) => break result,
                 NodeAnswer::Lost => return Ok(Some("the node has lost track of the scripts".to_owned())),
                 NodeAnswer::NotReached { .. } => {
