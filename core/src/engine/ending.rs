@@ -131,7 +131,8 @@ impl Engine {
     }
 
     fn is_told_first(&self, job: &Job) -> bool {
-        job.killed || job.started_ms.is_none() || job.pre.is_unreached(&self.local)
+        let mut asked = job.other_runs.iter().map(|run| &run.reports).chain([&job.pre]);
+        job.killed || job.started_ms.is_none() || asked.any(|reports| reports.is_unreached(&self.local))
     }
 
     /// The nodes that hear of the operation's failure: those that were asked.

@@ -31,7 +31,6 @@ impl FollowUps {
                 previous_stage = previous_stage.end..submissions.len();
             }
             let (id, uuid, mut context) = draw();
-            context.has_place_hooks = parent.context.has_place_hooks;
             if let Op::InstanceMultiAlloc(batch) = &parent.op {
                 context = batch.context_of(submissions.len(), context);
             }

@@ -491,7 +491,6 @@ pub fn context() -> SubmitContext {
         now_ms: 1_800_000_000_000,
         repair: None,
         node_facts: Some(node_facts()),
-        has_place_hooks: Default::default(),
         unfit_nodes: Default::default(),
         adopted_mib: Default::default(),
         pending_addresses: Default::default(),

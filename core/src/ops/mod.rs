@@ -255,9 +255,6 @@ pub struct SubmitContext {
     /// The nodes that placement must not choose, such as those without the OS definition, with the reasons.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unfit_nodes: BTreeMap<NodeName, String>,
-    /// Whether `instance-place.d` has scripts. Without any, a job that names its nodes does not run the directory.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_place_hooks: bool,
     /// The sizes of the volumes that the operation adopts, in MiB.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub adopted_mib: BTreeMap<VolumeId, u64>,

@@ -1,6 +1,8 @@
 //! Drives the engine as the master does, plainly: records kept as text, calls journaled by id, faults where a law wants
 //! them, and one interruption at one point.
 
+mod hooks;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use muster_core::{
@@ -10,9 +12,7 @@ use muster_core::{
         CallStep, Changes, Effect, Engine, FollowUps, HooksCall, INTERRUPTIONS_MAX, Input, Job, JobPhase,
         Level, LogEntry, Now, Outcome, Output, Stored, Submission,
     },
-    hooks::{
-        Captured, HookPhase, HookResult, NodeAnswer, NodeReport, NotReached, ScriptOutcome, ScriptResult,
-    },
+    hooks::{HookPhase, NodeReport},
     model::Cluster,
     names::NodeName,
     ops::{Op, Prepared, SubmitContext, all_examples},
@@ -106,6 +106,10 @@ pub(crate) enum Interrupt {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Faults {
     pub(crate) hooks: BTreeMap<(NodeName, HookPhase), HookFault>,
+    /// A script in `global-pre.d` denies.
+    pub(crate) global_denies: bool,
+    /// The node that a script in `instance-place.d` rules out.
+    pub(crate) vetoed: Option<NodeName>,
     /// By the call id's step, for example `0`, `undo-0`, `clean-0`; first attempts only.
     pub(crate) calls: BTreeMap<String, CallFault>,
     /// Each call is carried out twice, and each answer comes twice.
@@ -353,7 +357,7 @@ impl Drive {
             }
             Some((at, Interrupt::Elect)) if at == point => {
                 self.interrupted = true;
-                self.left_pre = !matches!(self.job().phase.as_str(), "locking" | "pre-hooks");
+                self.left_pre = !matches!(self.job().phase.as_str(), "locking" | "placement" | "pre-hooks");
                 self.local = self.elected.clone().expect("the law names a node");
                 self.recover();
                 true
@@ -486,56 +490,6 @@ impl Drive {
                 CallAnswer::NotReached("as the law wants".to_owned())
             }
         }
-    }
-
-    fn run_hooks(&mut self, call: &HooksCall) -> NodeReport {
-        let key = (call.id.to_string(), call.node.clone());
-        let earlier = self.hook_runs.iter().find(|run| run.id == call.id && run.node == call.node);
-        assert!(
-            earlier.is_none_or(|run| HooksCall { probe: run.probe, ..call.clone() } == *run),
-            "{}: {} is asked something else under {}",
-            self.case.name,
-            call.node,
-            call.id
-        );
-        if let Some(first) = self.hook_journal.get(&key) {
-            return first.clone();
-        }
-        self.hook_runs.push(call.clone());
-        let fault = self.faults.hooks.get(&(call.node.clone(), call.phase)).copied();
-        let outcome = match fault {
-            _ if self.ended.contains(&call.id.job) && !call.id.tells_of_end() => ScriptOutcome::Ended,
-            Some(HookFault::Deny) => ScriptOutcome::Failed { code: 1 },
-            Some(HookFault::CannotRun | HookFault::Unreachable | HookFault::LostOnce) | None => {
-                ScriptOutcome::Passed
-            }
-        };
-        let script = ScriptResult {
-            name: "10-law".to_owned(),
-            outcome,
-            duration_ms: 1,
-            stdout: Captured::default(),
-            stderr: Captured::default(),
-            notes: Vec::new(),
-            same_as: None,
-        };
-        let global_post_absent = self.faults.no_global_post && call.global.is_some();
-        let result = HookResult { scripts: vec![script], global_post_absent, ..HookResult::default() };
-        let answer = match fault {
-            Some(HookFault::Unreachable) => NodeAnswer::NotReached {
-                why: NotReached { reason: "connection refused".to_owned() },
-                partial: HookResult::default(),
-            },
-            Some(HookFault::CannotRun) => {
-                let failure = Some("could not read the directory".to_owned());
-                NodeAnswer::Answered(HookResult { failure, ..HookResult::default() })
-            }
-            Some(HookFault::LostOnce) if call.id.attempt == 1 => NodeAnswer::Lost,
-            Some(HookFault::Deny | HookFault::LostOnce) | None => NodeAnswer::Answered(result),
-        };
-        let report = NodeReport { node: call.node.clone(), answer, duration_ms: 1 };
-        self.hook_journal.insert(key, report.clone());
-        report
     }
 
     pub(crate) fn job(&self) -> &Job {

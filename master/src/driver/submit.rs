@@ -31,8 +31,6 @@ pub struct Request {
     pub node_facts: Option<NodeFacts>,
     /// See [`SubmitContext::unfit_nodes`].
     pub unfit_nodes: BTreeMap<NodeName, String>,
-    /// See [`SubmitContext::has_place_hooks`].
-    pub has_place_hooks: bool,
     /// See [`SubmitContext::adopted_mib`].
     pub adopted_mib: BTreeMap<VolumeId, u64>,
     /// The cluster that an init would make.
@@ -61,7 +59,6 @@ impl Request {
             pending: None,
             node_facts: None,
             unfit_nodes: BTreeMap::new(),
-            has_place_hooks: false,
             adopted_mib: BTreeMap::new(),
             new_cluster: None,
             depends: Vec::new(),
@@ -133,7 +130,6 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             repair,
             node_facts: request.node_facts,
             unfit_nodes: request.unfit_nodes,
-            has_place_hooks: request.has_place_hooks,
             adopted_mib: request.adopted_mib,
             pending_addresses: Default::default(),
         };

@@ -50,7 +50,6 @@ async fn hand_to_driver(
         pending: master.term.pending(&op),
         node_facts: master.term.facts_for(&op),
         unfit_nodes: placement.unfit_nodes,
-        has_place_hooks: placement.has_place_hooks,
         adopted_mib: placement.adopted_mib,
         new_cluster: master.new_cluster(&op).await?,
         op,

@@ -96,16 +96,13 @@ impl Job {
 }
 
 impl Engine {
-    /// Starts a job that has its locks: with the placement scripts if it has any to ask, and else with its pre hooks.
+    /// Starts a job that has its locks: with the placement scripts if an instance gets a new node, and else with its pre hooks.
     pub(super) fn place(&mut self, id: u64, now: Now) -> Result<(), Refusal> {
         let job = &self.jobs[&id];
         let open = job.open_roles().or_else(|| job.submission.op.open_roles(self.cluster.as_ref()?));
         let Some(roles) = open else {
             let prepared = self.prepare(id)?;
-            return match self
-                .arrivals(id, &prepared)
-                .filter(|_| self.jobs[&id].submission.context.has_place_hooks)
-            {
+            return match self.arrivals(id, &prepared) {
                 Some((instance, roles, nodes)) => {
                     self.ask_scripts(id, &instance, roles, nodes, now);
                     Ok(())

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::PlacingStep;
 use crate::{
     engine::{
-        CallId, CallStep, DirectoryRun, Engine, ErrorKind, HooksCall, JobError, Level, Now, Outcome, Stage,
+        CallId, CallStep, DirectoryRun, Engine, ErrorKind, HooksCall, JobError, Level, Now, Outcome,
+        PRE_ATTEMPTS_MAX, Stage,
     },
     hooks::{
         HookPhase, NodeAnswer, NodeReport, PLACE_DIRECTORY, PLACE_PREFIX, Rules, ScriptResult, fold_pre,
@@ -92,7 +93,7 @@ impl Engine {
         self.ask_nodes(id, CallStep::Place, vec![call], now);
     }
 
-    pub(in crate::engine) fn scripts_done(&mut self, id: u64, mut reports: Vec<NodeReport>, now: Now) {
+    pub(in crate::engine) fn scripts_done(&mut self, id: u64, reports: Vec<NodeReport>, now: Now) {
         let silent = reports.iter().filter(|report| !matches!(report.answer, NodeAnswer::Answered(_)));
         self.job_mut(id).placement_mut().unanswered.extend(silent.map(|report| report.node.clone()));
         let job = &self.jobs[&id];
@@ -102,6 +103,16 @@ impl Engine {
         if self.stop_if_unwanted(id, now) {
             return;
         }
+        let calls = &mut self.job_mut(id).placement_mut().calls;
+        if reports.iter().any(|it| it.answer == NodeAnswer::Lost) && !calls.is_multiple_of(PRE_ATTEMPTS_MAX) {
+            *calls += 1;
+            return self.run_scripts(id, now);
+        }
+        self.apply_vetoes(id, reports, now);
+    }
+
+    /// Ends the job, or continues it without the nodes that the scripts have ruled out.
+    fn apply_vetoes(&mut self, id: u64, mut reports: Vec<NodeReport>, now: Now) {
         let (job, cluster) = (&self.jobs[&id], self.cluster.as_ref().expect("instances need a cluster"));
         let (prepared, Stage::Placing(PlacingStep::Scripts { candidates, .. })) = job.work() else {
             unreachable!("job {id} ends its placement scripts at another stage")
@@ -121,7 +132,9 @@ impl Engine {
         limit_output(&prepared.policy, &mut reports);
         let verdict = fold_pre(&rules, &self.local, &reports);
         let error = |kind, message| Outcome::Error(JobError { kind, message, objections: Vec::new() });
-        if !verdict.objections.is_empty() {
+        if job.is_deferred_by(&verdict) {
+            return self.defer(id, &verdict, now);
+        } else if !verdict.objections.is_empty() {
             let what = format!("denied by {PLACE_DIRECTORY}");
             return self.finish(
                 id,

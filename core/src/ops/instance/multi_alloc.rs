@@ -29,7 +29,6 @@ pub struct InstanceMultiAlloc {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlacementInput {
     pub unfit_nodes: BTreeMap<NodeName, String>,
-    pub has_place_hooks: bool,
     pub adopted_mib: BTreeMap<VolumeId, u64>,
 }
 
@@ -43,9 +42,8 @@ impl InstanceMultiAlloc {
 
     /// Completes the context of the job that creates the instance at `index`.
     pub(crate) fn context_of(&self, index: usize, drawn: SubmitContext) -> SubmitContext {
-        let PlacementInput { unfit_nodes, has_place_hooks, adopted_mib } =
-            self.found.get(index).cloned().unwrap_or_default();
-        SubmitContext { unfit_nodes, has_place_hooks, adopted_mib, ..drawn }
+        let PlacementInput { unfit_nodes, adopted_mib } = self.found.get(index).cloned().unwrap_or_default();
+        SubmitContext { unfit_nodes, adopted_mib, ..drawn }
     }
 }
 

@@ -21,9 +21,9 @@ pub(crate) fn routine(op: impl Into<Op>, reason: String) -> Request {
     Request { reason, ..Request::new(op.into(), MASTER_USER) }
 }
 
-/// Returns the request for a job that goes before all waiting ones, and consults `instance-place.d` if it places an instance.
+/// Returns the request for a job that goes before all waiting ones.
 pub(crate) fn urgent(op: impl Into<Op>, reason: String) -> Request {
-    Request { priority: Priority::FIRST, has_place_hooks: true, ..routine(op, reason) }
+    Request { priority: Priority::FIRST, ..routine(op, reason) }
 }
 
 /// The submitter of one reconciler.

@@ -1,22 +1,15 @@
 //! Gathers what the job of an operation needs to know to choose or check nodes.
 
-use std::time::Duration;
-
 use muster_core::{
     engine::Input,
-    hooks::PLACE_DIRECTORY,
     model::{Cluster, Node},
     names::NodeName,
     ops::{Op, PlacementInput, PlacementOptions},
 };
-use tokio::time::timeout;
 use tonic::Status;
 
 use super::{os, protocol::outdated};
-use crate::leader::{allocator, cluster_handle::ClusterHandle, state::LeaderState};
-
-/// The wait for the list of the master's hooks. If it runs out, the job asks for itself.
-const LISTING_LIMIT: Duration = Duration::from_secs(3);
+use crate::leader::{allocator, state::LeaderState};
 
 /// Returns the options of an operation that checks capacity, itself or in the jobs that it submits.
 fn options(op: &Op) -> Option<&PlacementOptions> {
@@ -49,12 +42,7 @@ pub(super) async fn gather(term: &LeaderState, cluster: &Cluster, op: &Op) -> Re
     }
     handle.answer(Input::Hosts(term.hosts())).await;
     if !is_open {
-        let stays = matches!(op, Op::DiskGrow(_))
-            || matches!(op, Op::InstanceModify(modify) if modify.secondary.is_none());
-        return Ok(PlacementInput {
-            has_place_hooks: !stays && has_place_hooks(handle).await,
-            ..PlacementInput::default()
-        });
+        return Ok(PlacementInput::default());
     }
     let nodes: Vec<&NodeName> = usable().filter(|node| !node.drained).map(|node| &node.name).collect();
     let mut unfit_nodes = os::unfit_nodes(handle, cluster, op, &nodes).await?;
@@ -64,19 +52,4 @@ pub(super) async fn gather(term: &LeaderState, cluster: &Cluster, op: &Op) -> Re
     let old = old.into_iter().filter(|_| new.len() >= 2);
     unfit_nodes.extend(old.map(|node| (node.clone(), "runs an older version of Muster".to_owned())));
     Ok(PlacementInput { unfit_nodes, ..PlacementInput::default() })
-}
-
-/// Whether `instance-place.d` may have scripts. If the master's node is known to be unreachable, the pre hooks report that.
-async fn has_place_hooks(handle: &ClusterHandle) -> bool {
-    let local = handle.nodes.local();
-    if handle.nodes.not_reached(local.name()).is_some() {
-        return false;
-    }
-    match timeout(LISTING_LIMIT, local.list_hooks()).await {
-        Ok(Ok(listed)) => listed
-            .directories
-            .iter()
-            .any(|it| it.name == PLACE_DIRECTORY && (!it.scripts.is_empty() || it.failure.is_some())),
-        Ok(Err(_)) | Err(_) => handle.nodes.not_reached(local.name()).is_none(),
-    }
 }
