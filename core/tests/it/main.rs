@@ -6,6 +6,7 @@ mod drive;
 mod ended;
 mod ending;
 mod follow_up;
+mod guards;
 mod kill;
 mod laws;
 mod lost_commits;
