@@ -30,7 +30,7 @@ fn the_jobs_of_an_evacuation_get_the_checks_of_submitted_ones() {
     let words = "node3 is needed for this operation, but is unreachable";
     let is_refused = || cluster.gnt("instance failover -f --dry-run a1").stderr.contains(words);
     wait_for("the master knows that node3 is silent", is_refused);
-    for line in ["node migrate -f node2", "node evacuate -f node2"] {
+    for line in ["node migrate -f node2", "node evacuate -f node2", "node maintenance on node2"] {
         cluster.gnt(line).exits(1).says(&[words]);
     }
 }

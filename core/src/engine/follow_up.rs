@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{Dependency, Ending, Engine, Level, LogEntry, Now, Submission};
-use crate::ops::{FollowUp, Op};
+use crate::ops::FollowUp;
 
 /// The follow-up operations that a job's commit requests.
 #[derive(Debug, Clone, PartialEq)]
@@ -31,9 +31,7 @@ impl FollowUps {
                 previous_stage = previous_stage.end..submissions.len();
             }
             let (id, uuid, mut context) = draw();
-            if let Op::InstanceMultiAlloc(batch) = &parent.op {
-                context = batch.context_of(submissions.len(), context);
-            }
+            context.awaits_admission = true;
             let earlier = previous_stage.clone().chain(after).filter_map(|index| submissions.get(index));
             let wanted =
                 |job: &Submission| Dependency { job: job.id, endings: BTreeSet::from([Ending::Success]) };

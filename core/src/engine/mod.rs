@@ -15,7 +15,7 @@
 //! ```
 //!
 //! - Waiting: holds nothing. Granted its locks (first come first served by name, and at most [`RUNNING_MAX`] jobs on instances at
-//!   once), a job checks and plans in the same input.
+//!   once), a job checks and plans in the same input. Before that, it may wait for its `admission`.
 //! - Placing: holds its locks while scripts and the allocator choose its nodes; see `placing`.
 //! - Deferred: a pre script asked for a later attempt. The job holds nothing, and begins again after a pause.
 //! - Step: fails, or is canceled, into Undo; after a final step the job only goes forward.
@@ -27,6 +27,7 @@
 //! - One input is handled at a time: [`Engine::handle`] changes the state in memory and returns which records must be made
 //!   durable ([`Changes`]) and which effects may be performed once they are ([`Effect`]).
 
+mod admission;
 mod advance;
 mod backlog;
 mod brief;
@@ -66,6 +67,7 @@ use std::{
 
 use uuid::Uuid;
 
+pub use admission::Admitted;
 pub use backlog::{BACKLOG_BYTES_MAX, BACKLOG_RUNS_MAX, Backlog, BacklogPart, MissedRun, NodeBacklog};
 pub use brief::JobBrief;
 pub use call_id::{CallId, CallStep, END_STEP};
@@ -95,7 +97,7 @@ use crate::{
     locks::LockTable,
     model::{CleanupId, Cluster, Unconfirmed, backup::ExportChange},
     names::NodeName,
-    ops::GLOBAL_PREFIX,
+    ops::{GLOBAL_PREFIX, Op, Refusal},
     placement::{Hosts, Ledger},
     recovery::{GuardReport, Permit},
 };
@@ -129,6 +131,8 @@ pub enum Input {
     Submit(Box<Submission>),
     /// The jobs that this one's commit asked for.
     FollowUps(u64, Vec<Submission>),
+    /// The answer to [`Effect::Admit`].
+    Admitted(u64, Result<Box<Admitted>, Refusal>),
     /// A job is to stop.
     Cancel(u64),
     /// A job is to stop now: its scripts and calls are ended on all nodes.
@@ -170,6 +174,13 @@ pub enum Input {
 /// An action to perform once the records of the same input are durable.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
+    /// Check a job's operation with the nodes, as for a client's request.
+    Admit {
+        job: u64,
+        op: Box<Op>,
+        /// A guest may be down until it runs, so it must not wait for a node that hangs.
+        is_urgent: bool,
+    },
     /// Run a directory on a node.
     RunHooks(Box<HooksCall>),
     /// Run the site's allocator program on the master.
@@ -323,6 +334,7 @@ pub struct Engine {
     paused: bool,
     filtering: filtering::Filtering,
     dependents: queue::Dependents,
+    admissions: admission::Admissions,
     /// Jobs that were killed and hold their locks until a node answers.
     blocked: BTreeSet<u64>,
     /// Jobs with an undo that failed and was not made good since.
@@ -357,6 +369,7 @@ impl Engine {
             paused: false,
             filtering: filtering::Filtering::default(),
             dependents: queue::Dependents::default(),
+            admissions: BTreeMap::new(),
             blocked: BTreeSet::new(),
             undone: BTreeSet::new(),
             deferred: BTreeSet::new(),
@@ -431,6 +444,7 @@ impl Engine {
         match input {
             Input::Submit(submission) => self.submit(*submission, now),
             Input::FollowUps(job, submissions) => self.take_follow_ups(job, submissions, now),
+            Input::Admitted(job, answer) => self.admitted(job, answer, now),
             Input::Cancel(job) => self.cancel(job, now),
             Input::Kill(job) => self.kill(job, now),
             Input::GiveUp(job) => self.give_up(job, now),

@@ -170,7 +170,7 @@ impl Engine {
             return self.finish(id, unmet(&dependency, ending), now);
         }
         if !is_open {
-            self.request_locks(id, now);
+            self.seek_admission(id, now);
         }
     }
 

@@ -9,7 +9,7 @@ use crate::{
     edit::Edit,
     model::{CleanupId, CopyState, Instance},
     names::InstanceName,
-    ops::{JobRepair, Op, Step, StepKind, survivors},
+    ops::{Step, StepKind, survivors},
     text::on_node,
     uuids::with_names,
 };
@@ -50,7 +50,7 @@ impl Engine {
     /// A repair's call comes after all that the repaired job asked the same node for: a step whose end nobody confirmed
     /// may be going there still, and would undo the repair.
     fn left_going(&self, id: u64, call: &calls::Call) -> Option<(u64, Vec<CallId>)> {
-        let (Op::JobRepair(JobRepair { job }), calls::Call::Node(..)) = (&self.jobs[&id].submission.op, call)
+        let (Some(job), calls::Call::Node(..)) = (&self.jobs[&id].submission.op.properties().repairs, call)
         else {
             return None;
         };
@@ -360,7 +360,7 @@ impl Engine {
 
 impl Engine {
     /// Undos that failed and were not made good since.
-    pub(super) fn undone_calls(&self) -> Vec<calls::Call> {
+    pub fn undone_calls(&self) -> Vec<calls::Call> {
         let failed = self.undone.iter().flat_map(|id| &self.jobs[id].failed_undos);
         failed.filter(|failed| !failed.repaired).map(|failed| failed.call.clone()).collect()
     }

@@ -486,14 +486,9 @@ pub fn node_facts() -> NodeFacts {
 pub fn context() -> SubmitContext {
     SubmitContext {
         seed: Uuid::max(),
-        pending: None,
-        new_cluster: None,
         now_ms: 1_800_000_000_000,
-        repair: None,
         node_facts: Some(node_facts()),
-        unfit_nodes: Default::default(),
-        adopted_mib: Default::default(),
-        pending_addresses: Default::default(),
+        ..SubmitContext::default()
     }
 }
 

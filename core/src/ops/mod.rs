@@ -58,6 +58,7 @@ mod instance;
 mod job;
 mod lookup;
 mod mirror;
+mod needs;
 mod network;
 mod node;
 mod os;
@@ -91,6 +92,7 @@ pub use hooks::points::{
 };
 pub use hooks::{HookObject, HookRow, Hooks};
 pub use mirror::replica_check::{ReplicaCheck, ReplicaSource};
+pub use needs::{Findings, HostNeed, Inquiry, OsNodes, OsUse, Preview};
 pub use placing::{OpenRoles, PlacementOptions, Survey, resolved};
 pub use plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
 pub use properties::{GlobalGuard, Properties, Rescue};
@@ -258,6 +260,12 @@ pub struct SubmitContext {
     /// The sizes of the volumes that the operation adopts, in MiB.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub adopted_mib: BTreeMap<VolumeId, u64>,
+    /// Whether some of those sizes are made up, so that the instance policy must not judge them.
+    #[serde(skip)]
+    pub has_stand_ins: bool,
+    /// Whether the job has yet to pass admission, which supplies the [`Findings`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_admission: bool,
     /// Filled in by the engine for each check, and not stored.
     #[serde(skip)]
     pub pending_addresses: PendingAddresses,
@@ -319,6 +327,14 @@ pub trait Operation: Sized {
     /// Lists the existing volumes that it adopts.
     fn adopted(&self) -> Vec<&VolumeId> {
         Vec::new()
+    }
+    /// Returns what the master must read from nodes before the operation can be locked and planned.
+    fn inquiry(&mut self, _cluster: &Cluster) -> Option<Inquiry<'_>> {
+        None
+    }
+    /// Returns the OS definition that it relies on. `after` is the instance that it would commit.
+    fn os_use(&self, _cluster: &Cluster, _after: Option<&Instance>) -> Option<(OsNodes, OsUse)> {
+        None
     }
     /// Removes what readers of the job must not see: secrets, and what the master has read from nodes for it.
     /// There is no default, so that a new operation cannot show a secret by omission.
@@ -384,6 +400,16 @@ macro_rules! operations {
                 match self { $(Op::$name(op) => op.adopted(),)+ }
             }
 
+            /// See [`Operation::inquiry`].
+            pub fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
+                match self { $(Op::$name(op) => op.inquiry(cluster),)+ }
+            }
+
+            /// See [`Operation::os_use`].
+            pub fn os_use(&self, cluster: &Cluster, after: Option<&Instance>) -> Option<(OsNodes, OsUse)> {
+                match self { $(Op::$name(op) => op.os_use(cluster, after),)+ }
+            }
+
             /// Returns the operation as readers may see it.
             #[must_use]
             pub fn redacted(&self) -> Op {
@@ -410,11 +436,9 @@ macro_rules! operations {
                 match self { $(Op::$name(op) => op.set_nodes(primary, secondary),)+ }
             }
 
-            /// Checks and plans it, and returns the instance that it would commit.
-            pub fn claim(&self, given: CheckInput<'_>) -> Result<Option<Instance>, Refusal> {
-                let plan = match self { $(Op::$name(op) => op.plan(given, &op.check(given)?),)+ };
-                prepare::check_plan(given.cluster, self.row(), &self.target(), &plan)?;
-                Ok(plan.claim().cloned())
+            /// Checks and plans it, without the rules that hold for all operations.
+            fn own_plan(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
+                Ok(match self { $(Op::$name(op) => op.plan(given, &op.check(given)?),)+ })
             }
 
             /// The names that it locks.
@@ -535,7 +559,6 @@ pub use hooks::directories::{hook_directories, used_directories};
 pub use hooks::unused_directory::UnusedDirectory;
 pub use instance::hotplug::Hotplug;
 pub use instance::import::{ImportSource, Omitted};
-pub use instance::multi_alloc::PlacementInput;
 pub use instance::reboot::RebootKind;
 pub use instance::shutdown::TIMEOUT_S_MAX as SHUTDOWN_TIMEOUT_S_MAX;
 pub use job::repair::Repair;

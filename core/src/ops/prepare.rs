@@ -2,7 +2,7 @@
 
 use super::{
     CheckInput, DisksActivate, DisksDeactivate, HookNodes, InstanceRemove, InstanceShutdown, InstanceStart,
-    ObjectKind, Operation, Plan, Prepared, Refusal, Row, hooks::points, snapshot,
+    ObjectKind, Op, Operation, Plan, Prepared, Refusal, Row, hooks::points, snapshot,
 };
 use crate::{
     edit::Edit,
@@ -52,14 +52,36 @@ pub(super) fn prepare<O: Operation>(
 ) -> Result<Prepared, Refusal> {
     let checked = op.check(given)?;
     let mut prepared = prepare_checked(op, given, &checked, job);
-    check_plan(given.cluster, &O::ROW, &op.target(), &prepared.plan)?;
-    if let Some(before) = target_instance(given.cluster, &O::ROW, &op.target()) {
-        super::survivors::add_checks(&mut prepared.plan, given.cluster, before)?;
-        super::unconfirmed::check(&mut prepared.plan, given.cluster, before)?;
-    }
+    complete_plan(given.cluster, &O::ROW, &op.target(), &mut prepared.plan)?;
     // As post scripts get them: all together.
     prepared.env.clone().with(prepared.env_post.clone()).validate()?;
     Ok(prepared)
+}
+
+impl Op {
+    /// Checks and plans it, and returns the instance that it would commit.
+    pub fn claim(&self, given: CheckInput<'_>) -> Result<Option<Instance>, Refusal> {
+        let plan = self.own_plan(given)?;
+        check_plan(given.cluster, self.row(), &self.target(), &plan)?;
+        Ok(plan.claim().cloned())
+    }
+
+    /// Returns the steps and edits that its job would have.
+    pub(super) fn plan(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
+        let mut plan = self.own_plan(given)?;
+        complete_plan(given.cluster, self.row(), &self.target(), &mut plan)?;
+        Ok(plan)
+    }
+}
+
+/// Checks a plan, and adds the steps that protect its instance's data.
+fn complete_plan(cluster: &Cluster, row: &Row, target: &str, plan: &mut Plan) -> Result<(), Refusal> {
+    check_plan(cluster, row, target, plan)?;
+    if let Some(before) = target_instance(cluster, row, target) {
+        super::survivors::add_checks(plan, cluster, before)?;
+        super::unconfirmed::check(plan, cluster, before)?;
+    }
+    Ok(())
 }
 
 pub(super) fn target_instance<'a>(cluster: &'a Cluster, row: &Row, target: &str) -> Option<&'a Instance> {

@@ -19,6 +19,12 @@ pub struct Properties {
     pub allocates: bool,
     /// It adds or removes image files on nodes.
     pub changes_images: bool,
+    /// The job whose failed undos it repeats.
+    pub repairs: Option<u64>,
+    /// Its target is a host that has asked to join.
+    pub adds_host: bool,
+    /// It is refused if no node can use a pool that it adds.
+    pub probes_new_pool: bool,
     /// The results of its post scripts are part of its own (hook rule R7).
     pub post_hooks_decide: bool,
 }

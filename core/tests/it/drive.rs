@@ -9,8 +9,8 @@ use muster_core::{
     calls::{Call, CallAnswer, MasterCall},
     edit::ConfigPart,
     engine::{
-        CallStep, Changes, Effect, Engine, FollowUps, HooksCall, INTERRUPTIONS_MAX, Input, Job, JobPhase,
-        Level, LogEntry, Now, Outcome, Output, Stored, Submission,
+        Admitted, CallStep, Changes, Effect, Engine, FollowUps, HooksCall, INTERRUPTIONS_MAX, Input, Job,
+        JobPhase, Level, LogEntry, Now, Outcome, Output, Stored, Submission,
     },
     hooks::{HookPhase, NodeReport},
     model::Cluster,
@@ -437,6 +437,7 @@ impl Drive {
                 Some(Input::HooksAnswered(call.id, report))
             }
             Effect::GrantPermits { .. } => None,
+            Effect::Admit { job, op, .. } => Some(Input::Admitted(job, Ok(Admitted::as_is(*op)))),
             Effect::RunAllocator(call) => {
                 Some(Input::AllocatorAnswered(call.id, Err("is missing".to_owned())))
             }

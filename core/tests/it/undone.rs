@@ -23,7 +23,8 @@ pub(crate) fn run(engine: &mut Engine, id: u64, op: Op, answer: impl Fn(&Call) -
                 calls.push(call.clone());
                 Input::CallAnswered(id, answer(&call))
             }
-            Effect::EndJob { .. }
+            Effect::Admit { .. }
+            | Effect::EndJob { .. }
             | Effect::Redeliver { .. }
             | Effect::StopCall { .. }
             | Effect::GrantPermits { .. }

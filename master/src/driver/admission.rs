@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use muster_core::{
+    calls::Call,
     engine::{FilterAction, FilterRule, Job, JobFilter, Submission, deciding_filter},
     model::Cluster,
     ops::SubmitContext,
@@ -16,6 +17,8 @@ use super::{QueueState, Request, SubmitRefusal};
 pub struct Admission {
     pub(super) queue: QueueState,
     pub(super) filters: Arc<[JobFilter]>,
+    /// The failed undos that no job has repaired yet. Plans take them into account.
+    pub(crate) undone: Arc<[Call]>,
     pub(super) next_job: u64,
     pub(super) now_ms: u64,
     pub(super) cluster: Option<Arc<Cluster>>,

@@ -290,6 +290,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             cluster: None,
             queue: self.queue,
             filters: self.engine.job_filters().clone(),
+            undone: self.engine.undone_calls().into(),
             next_job: self.next_job,
             now_ms: self.clock.now().wall_ms,
         };

@@ -1,16 +1,14 @@
 //! Job submission: generates the values that the operation needs and checks its dependencies before creating the job.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use muster_core::{
     engine::{Dependency, Ending, Input, Job, Priority, Submission, SubmitError},
-    facts::NodeFacts,
     model::Cluster,
-    names::NodeName,
-    ops::{JobRepair, Op, PendingNode, Repair, SubmitContext},
-    storage::VolumeId,
+    ops::{Findings, Op, Repair, SubmitContext},
 };
 use muster_host::error_chain;
+use uuid::Uuid;
 
 use super::{Clock, Driver, Ids, SubmitReply};
 use crate::store::{Store, decode, keys};
@@ -25,14 +23,8 @@ pub struct Request {
     pub dry_run: bool,
     /// The client's id for the request; empty for none.
     pub request_id: String,
-    /// The host that a node add names.
-    pub pending: Option<PendingNode>,
-    /// What the node that the operation is about says of its host.
-    pub node_facts: Option<NodeFacts>,
-    /// See [`SubmitContext::unfit_nodes`].
-    pub unfit_nodes: BTreeMap<NodeName, String>,
-    /// See [`SubmitContext::adopted_mib`].
-    pub adopted_mib: BTreeMap<VolumeId, u64>,
+    /// The result of its admission. Without one, the job waits for that in the queue.
+    pub findings: Option<Findings>,
     /// The cluster that an init would make.
     pub new_cluster: Option<Box<Cluster>>,
     /// Jobs that must be over before.
@@ -56,10 +48,7 @@ impl Request {
             reason: String::new(),
             dry_run: false,
             request_id: String::new(),
-            pending: None,
-            node_facts: None,
-            unfit_nodes: BTreeMap::new(),
-            adopted_mib: BTreeMap::new(),
+            findings: None,
             new_cluster: None,
             depends: Vec::new(),
             priority: Priority::default(),
@@ -83,7 +72,7 @@ pub enum SubmitRefusal {
     Drained,
     /// A job filter rejects it.
     #[error("job filter {0} rejects this job: see `gnt-filter info {0}`")]
-    Filtered(uuid::Uuid),
+    Filtered(Uuid),
     /// It names a job that is not known.
     #[error("there is no job {0}")]
     UnknownJob(u64),
@@ -116,7 +105,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             return Err(SubmitRefusal::Drained);
         }
         let depends = self.open_dependencies(&request.depends)?;
-        let (priority, repair) = if let Op::JobRepair(JobRepair { job }) = request.op {
+        let (priority, repair) = if let Some(job) = request.op.properties().repairs {
             (Priority::FIRST, Some(self.repair(job, &request)?))
         } else {
             (request.priority, None)
@@ -124,15 +113,13 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         let id = self.next_job;
         let context = SubmitContext {
             seed: self.ids.uuid(),
-            pending: request.pending,
             new_cluster: request.new_cluster,
             now_ms: self.clock.now().wall_ms,
             repair,
-            node_facts: request.node_facts,
-            unfit_nodes: request.unfit_nodes,
-            adopted_mib: request.adopted_mib,
-            pending_addresses: Default::default(),
+            awaits_admission: true,
+            ..SubmitContext::default()
         };
+        let context = request.findings.into_iter().fold(context, SubmitContext::admitted);
         let mut submission = Submission {
             id,
             uuid: self.ids.uuid(),
@@ -152,14 +139,14 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         if let (Some(parent), true) = (request.parent, request.will_wait) {
             self.refuse_cycle(parent, &submission)?;
         }
-        if let (Op::JobRepair(JobRepair { job }), Some(repair)) =
-            (&submission.op, &mut submission.context.repair)
+        if let (Some(job), Some(repair)) =
+            (submission.op.properties().repairs, &mut submission.context.repair)
             && repair.gave_up
             && !submission.dry_run
         {
             // Only now, when nothing can refuse the repair any more.
-            self.input(Input::GiveUp(*job));
-            repair.calls = self.engine.undone_by(*job);
+            self.input(Input::GiveUp(job));
+            repair.calls = self.engine.undone_by(job);
         }
         self.next_job += 1;
         if !submission.request_id.is_empty() {

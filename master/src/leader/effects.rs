@@ -20,7 +20,7 @@ use tokio::{runtime::Handle, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::{allocator, cluster_handle::ClusterHandle, events, master_calls, state::LeaderState};
+use super::{admission, allocator, cluster_handle::ClusterHandle, events, master_calls, state::LeaderState};
 use crate::{
     driver::{hook_progress::HookUpdate, view::Progress},
     nodes::{OnHookUpdate, OnProgress, RunHooks},
@@ -92,6 +92,9 @@ impl Effects {
         let (term, own_calls) = (self.term.clone(), self.own_calls.clone());
         let handle = term.handle.clone();
         match effect {
+            Effect::Admit { job, op, is_urgent } => {
+                drop(self.runtime.spawn(admission::admit_queued(term, job, *op, is_urgent)))
+            }
             Effect::RunHooks(call) => drop(self.runtime.spawn(run_hooks(handle, self.ends.clone(), *call))),
             Effect::RunAllocator(call) => drop(self.runtime.spawn(run_allocator(term, *call))),
             Effect::GrantPermits { node, permits } => drop(self.runtime.spawn(grant(handle, node, permits))),

@@ -10,9 +10,11 @@
 //! | `comparison`, `stray_guests` | the comparison of the configuration with the nodes, and guests on the wrong node |
 //! | `master_address`, `election_job` | the master's IP address, and the job that reports an election to hooks |
 //! | `state`, [`master`] | the structures that own the subsystems above |
+//! | `admission` | the checks with the nodes that every job passes |
 //! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
 //! | [`driver_thread`] | the thread that owns the driver |
 
+pub(crate) mod admission;
 pub(crate) mod allocator;
 pub(crate) mod backups;
 pub(crate) mod candidate_calls;

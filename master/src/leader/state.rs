@@ -108,8 +108,8 @@ impl LeaderState {
 
     /// The host that an operation is to add.
     pub(crate) fn pending(&self, op: &Op) -> Option<PendingNode> {
-        let Op::NodeAdd(add) = op else { return None };
-        self.enrolment.pending(&add.name)
+        let name = op.properties().adds_host.then(|| NodeName::parse(&op.target()))?.ok()?;
+        self.enrolment.pending(&name)
     }
 
     /// What a job's scripts are to know of the host of the node that its operation is about.
@@ -119,7 +119,7 @@ impl LeaderState {
         }
         let name = NodeName::parse(&op.target()).ok()?;
         // A host that is added again may have another system than the node had.
-        let pending = if let Op::NodeAdd(_) = op { self.enrolment.node_facts(&name) } else { None };
+        let pending = if op.properties().adds_host { self.enrolment.node_facts(&name) } else { None };
         pending.or_else(|| Some(self.host_facts.get(&name)?.facts))
     }
 }

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use muster_core::{
-    calls::Call,
     explain::{ExplainRequest, Explanation, explain as explained},
     hooks::{
         Env, HookPhase, HookPolicy, OPERATION_VARIABLE, OwnLimits, SCRIPT_PATH, VARIABLE_PREFIX,
@@ -13,8 +12,7 @@ use muster_core::{
     },
     model::Cluster,
     names::NodeName,
-    ops::{AFTER_VARIABLES, GLOBAL_PREFIX, Op, Prepared, Refusal, Repair, cluster_for},
-    placement::Hosts,
+    ops::{AFTER_VARIABLES, GLOBAL_PREFIX, Op, Refusal, cluster_for},
 };
 use muster_host::wall_clock_ms;
 use muster_proto::{
@@ -29,7 +27,7 @@ use muster_proto::{
 use tonic::Status;
 
 use super::{caller, query::node_hooks};
-use crate::leader::{cluster_handle::ClusterHandle, master::Master};
+use crate::leader::{admission::repair, cluster_handle::ClusterHandle, master::Master};
 
 /// Stands for what only the job knows, when it is done.
 const AFTER_PLACEHOLDER: &str = "<known after the operation>";
@@ -70,7 +68,7 @@ pub(super) async fn explain(
     let prefix = row.prefix_in(version);
     let pending = master.term.pending(&op);
     let node_facts = master.term.facts_for(&op);
-    let undone = undone(handle);
+    let undone = handle.view.admission().undone;
     let repair = repair(handle, &op);
     let question = ExplainRequest {
         op: &op,
@@ -102,38 +100,6 @@ pub(super) async fn explain(
     Ok(answer)
 }
 
-/// What a job for this operation would do now, without what only its submission knows.
-pub(super) fn prepared_now(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Result<Prepared, Refusal> {
-    prepared_on(handle, cluster, op, None)
-}
-
-/// Works as [`prepared_now`], for an operation that chooses nodes.
-pub(super) fn prepared_on(
-    handle: &ClusterHandle,
-    cluster: &Cluster,
-    op: &Op,
-    hosts: Option<&Hosts>,
-) -> Result<Prepared, Refusal> {
-    let local = handle.nodes.local();
-    let (undone, repair) = (undone(handle), repair(handle, op));
-    let question = ExplainRequest {
-        op,
-        cluster: Some(cluster),
-        new_cluster: None,
-        pending: None,
-        node_facts: None,
-        local: local.name(),
-        undone: &undone,
-        repair: repair.as_ref(),
-        hosts,
-        user: "",
-        reason: "",
-        dry_run: false,
-        now_ms: wall_clock_ms(),
-    };
-    explained(question).map(|found| found.prepared)
-}
-
 fn refused(why: Refusal) -> Status {
     Status::failed_precondition(format!("refused: {why}"))
 }
@@ -148,22 +114,6 @@ fn candidate_only(op: &Op, cluster: &Cluster) -> Result<(), Refusal> {
         ))),
         Some(_) | None => Ok(()),
     }
-}
-
-/// Undos of ended jobs that could not be carried out and were not made good since.
-fn undone(handle: &ClusterHandle) -> Vec<Call> {
-    let jobs = handle.view.jobs();
-    let failed = jobs.iter().flat_map(|view| &view.job.failed_undos);
-    failed.filter(|undo| !undo.repaired).map(|undo| undo.call.clone()).collect()
-}
-
-/// What the job that a repair names has left undone.
-fn repair(handle: &ClusterHandle, op: &Op) -> Option<Repair> {
-    let Op::JobRepair(repair) = op else { return None };
-    let job = handle.view.job(repair.job)?.job;
-    let calls = job.failed_undos.iter().filter(|undo| !undo.repaired).map(|undo| undo.call.clone());
-    let gave_up = job.blocked_call().is_some();
-    Some(Repair { locks: job.submission.locks(), calls: calls.collect(), gave_up })
 }
 
 /// What each node of both sets says of its hooks, and the master's own, which has the global ones.

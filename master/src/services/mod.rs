@@ -3,7 +3,7 @@
 //!
 //! | modules | contents |
 //! |---|---|
-//! | `operation`, `preflight`, `caller` | job submission, its early checks, and the caller's identity and role |
+//! | `operation`, `caller` | job submission, and the caller's identity and role |
 //! | `job`, `job_filters` | watching, canceling and archiving jobs, and the queue |
 //! | `query`, `summary`, `groups`, `oses`, `schedules`, `watch` | lists, details and change notifications |
 //! | `watcher` | the state and the pause of automatic restarts |
@@ -33,7 +33,6 @@ mod oses;
 mod permits;
 mod placement;
 mod pools;
-mod preflight;
 mod query;
 mod rehearse;
 mod schedules;

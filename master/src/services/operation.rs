@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use muster_core::ops::PlacementInput;
+use muster_core::ops::{Findings, cluster_for};
 use muster_proto::{
-    convert::{self, operation::Submit},
+    convert,
     transport::Peer,
     v1::{self, operation_service_server::OperationService},
 };
 use tonic::{Request, Response, Status};
 
-use super::{caller, preflight};
+use super::caller;
 use crate::{
-    driver::{self, SubmitRefusal},
-    leader::master::Master,
+    driver::{self, SubmitRefusal, view::View},
+    leader::{admission, master::Master, state::LeaderState},
 };
 
 pub(crate) struct Operations(pub(crate) Arc<Master>);
@@ -32,39 +32,49 @@ impl OperationService for Operations {
             submit.op.write_out_names(&cluster);
         }
         caller::check(&peer, submit.op.submitter(), &submit.op.title())?;
-        let placement = preflight::check(&master.term, &mut submit.op, &submit.request_id).await?;
-        let job_id = hand_to_driver(master, &peer, submit, placement).await?;
-        Ok(Response::new(v1::SubmitResponse { job_id }))
+        let mut request = driver::Request {
+            findings: None,
+            new_cluster: master.new_cluster(&submit.op).await?,
+            op: submit.op,
+            user: caller::user(&peer, &master.term.handle.view),
+            reason: submit.reason,
+            dry_run: submit.dry_run,
+            request_id: submit.request_id,
+            depends: submit.depends,
+            priority: submit.priority,
+            parent: submit.parent,
+            will_wait: submit.will_wait,
+            is_by_admin: peer.role().is_admin(),
+        };
+        match admit(&master.term, &mut request).await {
+            Ok(findings) => request.findings = Some(findings),
+            // Its first job may be the reason.
+            Err(_) if is_repeated(&master.term.handle.view, &request) => {}
+            Err(refusal) => return Err(refusal),
+        }
+        let result =
+            master.term.handle.ask(|reply| driver::Command::Submit(Box::new(request), reply)).await?;
+        Ok(Response::new(v1::SubmitResponse { job_id: result.map_err(|why| refused(&why))? }))
     }
 }
 
-/// The number of the job, which is durable.
-async fn hand_to_driver(
-    master: &Master,
-    peer: &Peer,
-    submit: Submit,
-    placement: PlacementInput,
-) -> Result<u64, Status> {
-    let op = submit.op;
-    let request = driver::Request {
-        pending: master.term.pending(&op),
-        node_facts: master.term.facts_for(&op),
-        unfit_nodes: placement.unfit_nodes,
-        adopted_mib: placement.adopted_mib,
-        new_cluster: master.new_cluster(&op).await?,
-        op,
-        user: caller::user(peer, &master.term.handle.view),
-        reason: submit.reason,
-        dry_run: submit.dry_run,
-        request_id: submit.request_id,
-        depends: submit.depends,
-        priority: submit.priority,
-        parent: submit.parent,
-        will_wait: submit.will_wait,
-        is_by_admin: peer.role().is_admin(),
-    };
-    let result = master.term.handle.ask(|reply| driver::Command::Submit(Box::new(request), reply)).await?;
-    result.map_err(|why| refused(&why))
+/// Admits a request before it becomes a job, so that a refusal is the client's answer.
+async fn admit(term: &LeaderState, request: &mut driver::Request) -> Result<Findings, Status> {
+    term.handle.check_takes_jobs()?;
+    if let Some(cluster) = term.handle.view.cluster() {
+        cluster_for(Some(&cluster), request.new_cluster.as_deref())
+            .map_err(|why| Status::failed_precondition(why.0))?;
+    }
+    admission::admit(term, &mut request.op).await
+}
+
+/// Whether a listed job has the request's ID.
+fn is_repeated(view: &View, request: &driver::Request) -> bool {
+    let is_same = |user: &str, id: &str| user == request.user && id == request.request_id;
+    let present =
+        || view.jobs().iter().any(|it| is_same(&it.job.submission.user, &it.job.submission.request_id));
+    let finished = || view.finished_jobs().iter().any(|job| is_same(&job.user, &job.request_id));
+    !request.request_id.is_empty() && (present() || finished())
 }
 
 fn refused(why: &SubmitRefusal) -> Status {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use muster_core::{
     calls::{Call, CallAnswer, Output},
     edit::ConfigPart,
-    engine::{Effect, Engine, Input, Job, Now, Submission},
+    engine::{Admitted, Effect, Engine, Input, Job, Now, Submission},
     hooks::{HookResult, NodeAnswer, NodeReport},
     model::Cluster,
     ops::SubmitContext,
@@ -62,6 +62,7 @@ fn answer(effect: Effect, nodes: &mut impl Nodes) -> Option<Input> {
         Effect::Execute { id, call }
         | Effect::ExecuteAfter { id, call, .. }
         | Effect::StopCall { id, call } => Some(Input::CallAnswered(id, nodes.execute(&call))),
+        Effect::Admit { job, op, .. } => Some(Input::Admitted(job, Ok(Admitted::as_is(*op)))),
         Effect::RunAllocator(call) => Some(Input::AllocatorAnswered(call.id, Ok(call.question.candidates))),
         Effect::EndJob { .. } | Effect::Redeliver { .. } | Effect::GrantPermits { .. } => None,
     }

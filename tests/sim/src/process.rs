@@ -7,7 +7,7 @@ use std::{
 
 use muster_core::{
     calls::{AliveJobs, Call, CallAnswer, MasterCall, NodeCall},
-    engine::{Backlog, CallId, Effect, HooksCall, Input},
+    engine::{Admitted, Backlog, CallId, Effect, HooksCall, Input},
     hooks::{EXIT_DEFER, HookResult, NodeAnswer, NodeReport, NotReached, ScriptOutcome},
     model::Cluster,
     names::NodeName,
@@ -179,6 +179,9 @@ impl Process {
                 self.execute_after(id, call, job, &calls, context)
             }
             Effect::GrantPermits { .. } => unreachable!("only the nodes of `recovery` report write guards"),
+            Effect::Admit { job, op, .. } => {
+                self.answer(Input::Admitted(job, Ok(Admitted::as_is(*op))), context)
+            }
             Effect::RunAllocator(call) => {
                 self.answer(super::scripts::allocate(&call, &mut context.random), context)
             }

@@ -16,8 +16,8 @@ use crate::{
     },
     names::{InstanceName, NodeName, ScheduleName},
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal,
-        Row, Submitter, examples, guest, hooks, lookup,
+        CheckInput, HookNodes, HookRow, Hooks, Inquiry, KnownName, ObjectKind, Operation, Plan, Properties,
+        Refusal, Row, Submitter, examples, guest, hooks, lookup,
         mirror::mirroring::{self, StartOptions},
         plan_parts, volumes,
     },
@@ -213,6 +213,14 @@ impl Operation for BackupExport {
 
     fn properties(&self) -> Properties {
         Properties { is_copy: true, is_backup: true, ..Properties::default() }
+    }
+
+    fn inquiry(&mut self, _cluster: &Cluster) -> Option<Inquiry<'_>> {
+        Some(Inquiry::Backups {
+            node: &self.node,
+            instance: &self.instance,
+            context: Some(&mut self.context),
+        })
     }
 
     fn locks(&self) -> Locks {

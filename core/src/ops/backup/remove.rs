@@ -8,7 +8,10 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, Export},
     names::{InstanceName, NodeName},
-    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
+    ops::{
+        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples,
+        lookup,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -147,6 +150,10 @@ impl Operation for BackupRemove {
     }
 
     fn redact(&mut self) {}
+
+    fn inquiry(&mut self, _cluster: &Cluster) -> Option<Inquiry<'_>> {
+        Some(Inquiry::Backups { node: &self.node, instance: &self.instance, context: None })
+    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster()

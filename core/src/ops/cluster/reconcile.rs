@@ -12,8 +12,8 @@ use crate::{
     model::{Cluster, CopyState, Export, Instance, Unconfirmed},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples,
-        lookup, mirror::mirroring, plan_parts, survivors,
+        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        examples, lookup, mirror::mirroring, plan_parts, survivors,
     },
     storage::VolumeUse,
 };
@@ -69,6 +69,10 @@ impl Operation for ClusterReconcile {
 
     fn redact(&mut self) {
         self.found = None;
+    }
+
+    fn inquiry(&mut self, _cluster: &Cluster) -> Option<Inquiry<'_>> {
+        Some(Inquiry::Comparison(self))
     }
 
     fn locks(&self) -> Locks {

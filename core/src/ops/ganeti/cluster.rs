@@ -12,7 +12,9 @@ use crate::{
     locks::Locks,
     model::{Cluster, Custody},
     names::NodeName,
-    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter},
+    ops::{
+        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +49,11 @@ impl Operation for GanetiClusterImport {
 
     fn redact(&mut self) {
         self.found = None;
+    }
+
+    fn inquiry(&mut self, _cluster: &Cluster) -> Option<Inquiry<'_>> {
+        let advice = "--node names another node of the Ganeti cluster";
+        Some(Inquiry::GanetiCluster { node: self.node.as_ref(), found: &mut self.found, advice })
     }
 
     fn locks(&self) -> Locks {

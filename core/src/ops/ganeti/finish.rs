@@ -11,7 +11,8 @@ use crate::{
     model::{Cluster, CopyState, Custody, Instance, Origin, Tracked, Transition},
     names::InstanceName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, lookup,
+        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        lookup,
     },
     text,
 };
@@ -122,6 +123,12 @@ impl Operation for GanetiFinish {
 
     fn redact(&mut self) {
         self.found = None;
+    }
+
+    fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
+        cluster.transition.as_ref()?;
+        let advice = "if Ganeti is gone, use --abandon";
+        (!self.abandon).then_some(Inquiry::GanetiCluster { node: None, found: &mut self.found, advice })
     }
 
     fn locks(&self) -> Locks {

@@ -13,8 +13,8 @@ use crate::{
     model::{Cluster, Custody, Tracked},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext,
-        Submitter, hooks, instance::remove::left_running, lookup, plan_parts, volumes,
+        CheckInput, HookRow, Hooks, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
+        SubmitContext, Submitter, hooks, instance::remove::left_running, lookup, plan_parts, volumes,
     },
 };
 
@@ -57,6 +57,11 @@ impl Operation for GanetiGiveBack {
 
     fn redact(&mut self) {
         self.master = None;
+    }
+
+    fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
+        cluster.transition.as_ref()?;
+        Some(Inquiry::GanetiMaster(&mut self.master))
     }
 
     fn locks(&self) -> Locks {

@@ -16,9 +16,9 @@ use crate::{
     model::{Cluster, Custody, Instance, Tracked},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, InstanceStart, IpChange, ObjectKind, Operation, Plan, Properties,
-        Refusal, Row, SubmitContext, Submitter, guest, hooks, lookup, mirror::mirroring, network::allocation,
-        plan_parts,
+        CheckInput, HookRow, Hooks, Inquiry, InstanceStart, IpChange, ObjectKind, Operation, Plan,
+        Properties, Refusal, Row, SubmitContext, Submitter, guest, hooks, lookup, mirror::mirroring,
+        network::allocation, plan_parts,
     },
     spec::GuestSpec,
 };
@@ -108,6 +108,11 @@ impl Operation for GanetiInstanceImport {
 
     fn properties(&self) -> Properties {
         Properties { is_copy: true, ..Properties::default() }
+    }
+
+    fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
+        cluster.transition.as_ref()?;
+        Some(Inquiry::GanetiInstance { name: &mut self.instance, found: &mut self.found })
     }
 
     fn locks(&self) -> Locks {

@@ -13,8 +13,9 @@ use crate::{
     model::{Cluster, CopyState, Export, Instance},
     names::{InstanceName, NodeName, OsName},
     ops::{
-        CheckInput, HookRow, Hooks, ImportSource, KnownName, ObjectKind, OpenRoles, Operation,
-        PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks, lookup,
+        CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind, OpenRoles, Operation,
+        OsNodes, OsUse, PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks,
+        lookup,
         mirror::mirroring::{self, StartOptions},
         plan_parts, volumes,
     },
@@ -307,6 +308,31 @@ impl Operation for InstanceAdd {
         self.disks.iter().filter_map(|disk| disk.volume.adopt.as_ref()).collect()
     }
 
+    fn inquiry(&mut self, _cluster: &Cluster) -> Option<Inquiry<'_>> {
+        self.source.is_some().then_some(Inquiry::Source(self))
+    }
+
+    fn os_use(&self, cluster: &Cluster, after: Option<&Instance>) -> Option<(OsNodes, OsUse)> {
+        // Unlike the OS of Muster's own export, that of Ganeti's may never have been on this cluster.
+        let foreign = self.source.as_ref().filter(|it| it.ganeti.is_some()).and_then(|it| it.found.as_ref());
+        let used = match self.os.as_ref().or(foreign.map(|export| &export.os)) {
+            Some(os) => OsUse::named(os, self.force_variant, &self.os_params),
+            None if self.os_params.is_empty()
+                && self.os_params_private.is_empty()
+                && self.os_params_secret.is_empty() =>
+            {
+                return None;
+            }
+            None => OsUse::named(&after?.os, true, &self.os_params),
+        };
+        let used = used.with_private(&self.os_params_private, &self.os_params_secret).resolved(cluster);
+        let is_required = (self.source.is_none() || foreign.is_some())
+            && self.template.has_disks()
+            && !self.no_install
+            && !self.adopts_first_disk();
+        Some((self.primary.clone().map_or(OsNodes::Chosen, OsNodes::Named), OsUse { is_required, ..used }))
+    }
+
     fn locks(&self) -> Locks {
         let locks = volumes::lock(
             Locks::within_cluster().exclusive(LockName::Instance(&self.name)),
@@ -345,7 +371,8 @@ impl Operation for InstanceAdd {
                 "secret OS parameters are not stored, so they need an installation".to_owned(),
             ));
         }
-        warnings.extend(guest::check_policy(cluster, None, &instance, self.ignore_ipolicy)?);
+        let is_exempt = self.ignore_ipolicy || given.context.has_stand_ins;
+        warnings.extend(guest::check_policy(cluster, None, &instance, is_exempt)?);
         warnings.extend(guest::check_recovery(cluster, None, &instance)?);
         Ok(Checked { instance, export: export.cloned(), warnings })
     }

@@ -19,9 +19,9 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::{InstanceName, NetworkName, NodeName, OsName},
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
-        Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks, lookup, mirror::mirroring,
-        plan_parts, volumes,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, OsNodes, OsUse,
+        PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks, lookup,
+        mirror::mirroring, plan_parts, volumes,
     },
     params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
     spec::GuestSpec,
@@ -319,6 +319,14 @@ impl Operation for InstanceModify {
         volumes::settings_of(&self.disks).filter_map(|disk| disk.volume.adopt.as_ref()).collect()
     }
 
+    fn os_use(&self, cluster: &Cluster, _after: Option<&Instance>) -> Option<(OsNodes, OsUse)> {
+        let before = cluster.instances.get(&self.instance)?;
+        let (os, private) = (self.os.as_ref(), &self.os_params_private);
+        let used = OsUse::of(cluster, before, os, self.force_variant, &self.os_params, private);
+        let is_required = os.is_some() && !self.force_variant;
+        Some((OsNodes::Named(before.primary.clone()), OsUse { is_required, ..used }))
+    }
+
     fn locks(&self) -> Locks {
         let mut locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
         if let Some(node) = &self.secondary {
@@ -352,7 +360,8 @@ impl Operation for InstanceModify {
         warnings.extend(of_settings);
         warnings.extend(install::address_warnings(cluster, Some(before), &after));
         guest::check(cluster, &after)?;
-        warnings.extend(guest::check_policy(cluster, Some(before), &after, self.ignore_ipolicy)?);
+        let is_exempt = self.ignore_ipolicy || given.context.has_stand_ins;
+        warnings.extend(guest::check_policy(cluster, Some(before), &after, is_exempt)?);
         warnings.extend(guest::check_recovery(cluster, Some(before), &after)?);
         let hotplug = hotplug::Changes::new(self.hotplug, cluster, before, &after)?;
         warnings.extend(pending_warning(cluster, before, &after, &hotplug));

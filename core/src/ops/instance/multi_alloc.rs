@@ -1,6 +1,6 @@
 //! OP_INSTANCE_MULTI_ALLOC: creates several instances, with one job for each.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,6 @@ use crate::{
     disk_template::DiskTemplate,
     locks::Locks,
     model::Cluster,
-    names::NodeName,
     ops::{
         CheckInput, FollowUp, InstanceAdd, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
         SubmitContext, Submitter, examples,
@@ -20,16 +19,6 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceMultiAlloc {
     pub instances: Vec<InstanceAdd>,
-    /// One entry for each instance, which the master adds at submission.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub found: Vec<PlacementInput>,
-}
-
-/// The parts of a [`SubmitContext`] that the master finds by asking the nodes.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlacementInput {
-    pub unfit_nodes: BTreeMap<NodeName, String>,
-    pub adopted_mib: BTreeMap<VolumeId, u64>,
 }
 
 impl InstanceMultiAlloc {
@@ -37,13 +26,7 @@ impl InstanceMultiAlloc {
     pub const INSTANCES_MAX: usize = 100;
 
     pub fn new(instances: Vec<InstanceAdd>) -> Self {
-        InstanceMultiAlloc { instances, found: Vec::new() }
-    }
-
-    /// Completes the context of the job that creates the instance at `index`.
-    pub(crate) fn context_of(&self, index: usize, drawn: SubmitContext) -> SubmitContext {
-        let PlacementInput { unfit_nodes, adopted_mib } = self.found.get(index).cloned().unwrap_or_default();
-        SubmitContext { unfit_nodes, adopted_mib, ..drawn }
+        InstanceMultiAlloc { instances }
     }
 }
 
@@ -69,7 +52,6 @@ impl Operation for InstanceMultiAlloc {
     }
 
     fn redact(&mut self) {
-        self.found.clear();
         self.instances.iter_mut().for_each(Operation::redact);
     }
 
@@ -84,7 +66,7 @@ impl Operation for InstanceMultiAlloc {
 
     fn check(&self, given: CheckInput<'_>) -> Result<(), Refusal> {
         let mut names = BTreeSet::new();
-        for (index, add) in self.instances.iter().enumerate() {
+        for add in &self.instances {
             let name = &add.name;
             if !names.insert(name) {
                 return Err(Refusal(format!("instance {name} is listed twice")));
@@ -93,7 +75,7 @@ impl Operation for InstanceMultiAlloc {
                 return Err(Refusal(format!("instance {name} already exists")));
             }
             if add.open_roles(given.cluster).is_none() {
-                let context = &self.context_of(index, given.context.clone());
+                let context = &given.context.with_stand_ins(add.adopted());
                 add.check(CheckInput { context, ..given })
                     .map_err(|why| Refusal(format!("{name}: {why}")))?;
             }

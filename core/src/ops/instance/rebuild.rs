@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     locks::Locks,
-    model::Cluster,
+    model::{Cluster, Instance},
     ops::{
         CheckInput, FollowUp, InstanceReinstall, InstanceShutdown, InstanceStart, KnownName, ObjectKind,
-        Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples, lookup,
+        Operation, OsNodes, OsUse, Plan, Refusal, Row, SubmitContext, Submitter, examples, lookup,
     },
 };
 
@@ -59,6 +59,10 @@ impl Operation for InstanceRebuild {
 
     fn redact(&mut self) {
         self.reinstall.redact();
+    }
+
+    fn os_use(&self, cluster: &Cluster, after: Option<&Instance>) -> Option<(OsNodes, OsUse)> {
+        self.reinstall.os_use(cluster, after)
     }
 
     fn locks(&self) -> Locks {

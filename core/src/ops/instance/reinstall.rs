@@ -10,8 +10,8 @@ use crate::{
     model::{Cluster, Instance},
     names::{InstanceName, OsName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row,
-        Submitter, examples, guest, hooks, mirror::mirroring, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, OsNodes, OsUse, Plan, Properties,
+        Refusal, Row, Submitter, examples, guest, hooks, mirror::mirroring, plan_parts,
     },
     params::{OsParams, ParamChange, PrivateOsParams, SecretOsParams},
 };
@@ -90,6 +90,14 @@ impl Operation for InstanceReinstall {
 
     fn properties(&self) -> Properties {
         Properties { is_copy: true, ..Properties::default() }
+    }
+
+    fn os_use(&self, cluster: &Cluster, _after: Option<&Instance>) -> Option<(OsNodes, OsUse)> {
+        let before = cluster.instances.get(&self.instance).filter(|instance| !instance.disks.is_empty())?;
+        let (os, private) = (self.os.as_ref(), &self.os_params_private);
+        let used = OsUse::of(cluster, before, os, self.force_variant, &self.os_params, private);
+        let used = used.with_private(&ParamChange::default(), &self.os_params_secret);
+        Some((OsNodes::Named(before.primary.clone()), OsUse { is_required: true, ..used }))
     }
 
     fn locks(&self) -> Locks {

@@ -12,7 +12,8 @@ use crate::{
     model::Cluster,
     names::NodeName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, plan_parts::guest_start,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples,
+        plan_parts::guest_start,
     },
     spec::{GuestSpec, NicSpec},
     storage::VolumeRef,
@@ -186,6 +187,10 @@ impl Operation for JobRepair {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { repairs: Some(self.job), ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         // Those of the job that is repaired take their place: only the driver knows them.

@@ -12,8 +12,8 @@ use crate::{
     model::{Cluster, Node},
     names::{GroupName, NodeName},
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        addresses, examples, lookup, plan_parts, snapshot,
+        CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Properties, Refusal, Row,
+        Submitter, addresses, examples, lookup, plan_parts, snapshot,
     },
 };
 
@@ -109,6 +109,10 @@ impl Operation for NodeAdd {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { adds_host: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         // Addresses that the host advertised are not known yet: whoever gives addresses to nodes does so alone.

@@ -7,12 +7,13 @@ use crate::{
     calls::{Call, NodeCall, OsContext},
     edit::Edit,
     locks::{LockName, Locks},
-    model::{Cluster, Defaults, InstanceParams, OS_DEFAULTS_MAX, OsDefaults},
+    model::{Cluster, Defaults, Instance, InstanceParams, OS_DEFAULTS_MAX, OsDefaults},
     names::OsName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, cluster::defaults, examples, lookup,
+        CheckInput, ObjectKind, Operation, OsNodes, OsUse, Plan, Refusal, Row, Submitter, cluster::defaults,
+        examples, lookup,
     },
-    params::{HvParams, OsParams, ParamChange, PrivateOsParams, RESET},
+    params::{HvParams, OsParams, ParamChange, PrivateOsParams, RESET, SecretOsParams},
 };
 
 /// Most bytes of all OS defaults together: the cluster's record is written with every commit.
@@ -89,6 +90,16 @@ impl Operation for OsModify {
 
     fn redact(&mut self) {
         self.os_params_private = self.os_params_private.redacted();
+    }
+
+    fn os_use(&self, cluster: &Cluster, _after: Option<&Instance>) -> Option<(OsNodes, OsUse)> {
+        // A variant that is in use, or whose defaults are only removed, need not be listed.
+        let mut changes = self.hv.iter().chain(self.os_params.iter()).chain(self.os_params_private.iter());
+        let is_exempt =
+            changes.all(|(_, value)| value == RESET) || cluster.instances.values().any(|it| it.os == self.os);
+        let used = OsUse::named(&self.os, is_exempt, &self.os_params)
+            .with_private(&self.os_params_private, &SecretOsParams::default());
+        Some((OsNodes::All, used.resolved(cluster)))
     }
 
     fn locks(&self) -> Locks {

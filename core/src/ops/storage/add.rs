@@ -11,7 +11,8 @@ use crate::{
     model::Cluster,
     names::GroupName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples, lookup,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
+        examples, lookup,
     },
     storage::{Pool, PoolKind, PoolName, PoolParams, Pools},
 };
@@ -47,6 +48,10 @@ impl Operation for StorageAdd {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { probes_new_pool: !self.no_check, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::ClusterParameters);

@@ -117,10 +117,9 @@ impl Scheduler {
 /// Returns the request for a backup that is due, unless the records by which it is due turn out to be outdated.
 async fn checked_request(handle: &ClusterHandle, cluster: &Cluster, entry: &Entry<'_>) -> Option<Request> {
     let (instance, node) = (entry.instance, &cluster.backup_schedules[entry.name].node);
-    let mut request = request(cluster, entry);
-    records::prepare(handle, cluster, &mut request.op).await;
+    records::prepare(handle, cluster, node, instance.name.as_str(), None).await;
     (handle.view.cluster()?.exports_of(instance, node) == cluster.exports_of(instance, node))
-        .then_some(request)
+        .then(|| request(cluster, entry))
 }
 
 /// Runs until it is dropped.

@@ -12,8 +12,8 @@ use futures::future::join_all;
 use muster_core::{
     engine::Input,
     model::{Cluster, Export, backup::ExportChange},
-    names::NodeName,
-    ops::{BackupExport, Op},
+    names::{InstanceName, NodeName},
+    ops::ExportContext,
 };
 use muster_host::tasks;
 use tokio::time::{sleep, timeout};
@@ -76,18 +76,18 @@ pub(crate) async fn refresh_node(handle: &ClusterHandle, cluster: &Cluster, node
     exports.is_empty() || refresh(handle, cluster, node, &exports).await.is_some()
 }
 
-/// Updates the records by which an operation will decide, and fills in the context of an export.
-pub(crate) async fn prepare(handle: &ClusterHandle, cluster: &Cluster, op: &mut Op) {
+/// Updates the records of the exports with this name on a node, and fills in the context of a new one.
+pub(crate) async fn prepare(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    node: &NodeName,
+    name: &str,
+    context: Option<&mut ExportContext>,
+) {
     let work = async {
-        if let Op::BackupExport(op) = op {
-            prepare_export(handle, cluster, op).await;
-        } else if let Op::BackupRemove(op) = op {
-            refresh(handle, cluster, &op.node, &cluster.exports_named(op.instance.as_str(), &op.node)).await;
-        } else if let Op::InstanceAdd(add) = op
-            && let Some(source) = &add.source
-        {
-            refresh(handle, cluster, &source.node, &cluster.exports_named(&source.export, &source.node))
-                .await;
+        match context {
+            Some(context) => prepare_export(handle, cluster, node, name, context).await,
+            None => _ = refresh(handle, cluster, node, &cluster.exports_named(name, node)).await,
         }
     };
     if timeout(SUBMIT_LIMIT, work).await.is_err() {
@@ -95,11 +95,17 @@ pub(crate) async fn prepare(handle: &ClusterHandle, cluster: &Cluster, op: &mut 
     }
 }
 
-async fn prepare_export(handle: &ClusterHandle, cluster: &Cluster, op: &mut BackupExport) {
-    let (node, instance) = (&op.node, cluster.instances.get(&op.instance));
-    let named = cluster.exports_named(op.instance.as_str(), node);
-    op.context.former_names =
-        named.iter().map(|it| &it.instance).filter(|it| **it != op.instance).cloned().collect();
+async fn prepare_export(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    node: &NodeName,
+    name: &str,
+    context: &mut ExportContext,
+) {
+    let instance = InstanceName::parse(name).ok().and_then(|name| cluster.instances.get(&name));
+    let named = cluster.exports_named(name, node);
+    context.former_names =
+        named.iter().map(|it| &it.instance).filter(|it| it.as_str() != name).cloned().collect();
     let Some(listing) = refresh(handle, cluster, node, &named).await else { return };
     let listed = BTreeSet::from_iter(named.iter().map(|it| location(it)));
     let mut highest = BTreeMap::new();
@@ -109,12 +115,12 @@ async fn prepare_export(handle: &ClusterHandle, cluster: &Cluster, op: &mut Back
         *known = (number, at).max(*known);
     }
     let is_related =
-        |export: Export| export.instance == op.instance || instance.is_some_and(|it| export.belongs_to(it));
+        |export: Export| export.instance.as_str() == name || instance.is_some_and(|it| export.belongs_to(it));
     for (directory, (number, at)) in highest {
         if named.iter().any(|it| it.directory() == directory)
             || read_export(handle, node, &listing.paths[&directory], at).await.is_ok_and(is_related)
         {
-            op.context.unlisted_number = op.context.unlisted_number.max(Some(number));
+            context.unlisted_number = context.unlisted_number.max(Some(number));
         }
     }
 }

@@ -184,7 +184,13 @@ impl Message for InstanceMultiAlloc {
         if !(1..=Self::INSTANCES_MAX).contains(&count) {
             return Err(WireError::wrong("instances", &format!("{count} instances"), "expected 1 to 100"));
         }
-        wire.instances.into_iter().map(Message::read).collect::<Result<_, _>>().map(Self::new)
+        let instances: Vec<InstanceAdd> =
+            wire.instances.into_iter().map(Message::read).collect::<Result<_, _>>()?;
+        if let Some(add) = instances.iter().find(|add| add.source.is_some()) {
+            let right = "a batch cannot import instances: use gnt-backup import";
+            return Err(WireError::wrong("instances", add.name.as_str(), right));
+        }
+        Ok(Self::new(instances))
     }
     fn write(self) -> Self::Wire {
         v1::InstanceMultiAlloc { instances: self.instances.into_iter().map(Message::write).collect() }

@@ -10,8 +10,8 @@ use std::{
 use muster_core::{
     calls::{Call, CallAnswer, HostCall, MasterCall, MirrorStatus, NodeCall},
     engine::{
-        CallId, Effect, Engine, HooksCall, Input, Job, JobPhase, MASTER_USER, Outcome, Output, Priority,
-        Stored, Submission,
+        Admitted, CallId, Effect, Engine, HooksCall, Input, Job, JobPhase, MASTER_USER, Outcome, Output,
+        Priority, Stored, Submission,
     },
     facts::NodeFacts,
     hooks::{HookPhase, HookResult, NodeAnswer, NodeReport},
@@ -182,6 +182,7 @@ impl World {
         let clock = self.hosts[self.leader.host].clock(self.now);
         for effect in effects {
             match effect {
+                Effect::Admit { job, op, .. } => self.input(Input::Admitted(job, Ok(Admitted::as_is(*op)))),
                 Effect::RunHooks(call) => self.leader.hooks.push(*call),
                 Effect::Execute { id, call }
                 | Effect::ExecuteAfter { id, call, .. }

@@ -5,7 +5,7 @@ use muster_core::{
     edit::Edit,
     model::Cluster,
     names::NodeName,
-    ops::{Op, Step, StepKind},
+    ops::{Plan, Step, StepKind},
     params::{OnFailure, resolve},
 };
 use muster_proto::convert::protocol2::{unsupported_call, unsupported_image};
@@ -14,7 +14,6 @@ use tonic::Status;
 use crate::{
     leader::cluster_handle::ClusterHandle,
     nodes::{NodeInfo, images},
-    services::explain,
 };
 
 /// Returns what a node said in its last handshake, if that was in protocol 2.
@@ -36,20 +35,18 @@ fn unsupported(call: &Call) -> Vec<(&NodeName, String)> {
     parts.into_iter().filter_map(|(node, what)| Some((node, what?))).collect()
 }
 
-/// Checks the steps that the operations would have now. The node client checks each call again when it is made.
-pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, ops: &[&Op]) -> Result<(), Status> {
+/// Checks the steps of the plans. The node client checks each call again when it is made.
+pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, plans: &[&Plan]) -> Result<(), Status> {
     let is_outdated = |node: &NodeName| outdated(handle, node).is_some();
-    // Operations are planned twice only during an upgrade.
     if !cluster.nodes.values().any(|node| !node.offline && !node.hooks_only && is_outdated(&node.name)) {
         return Ok(());
     }
-    let prepared: Vec<_> = ops.iter().flat_map(|op| explain::prepared_now(handle, cluster, op)).collect();
     // Such a node would ignore write guards.
     let enables_recovery = |edit: &Edit| {
         matches!(edit, Edit::DefaultsSet { defaults } if resolve(&[&defaults.be]).on_failure == OnFailure::Recover)
             || matches!(edit, Edit::InstancePut { instance } if cluster.wants_recovery(instance))
     };
-    let edits = || prepared.iter().flat_map(|prepared| &prepared.plan.edits);
+    let edits = || plans.iter().flat_map(|plan| &plan.edits);
     let is_new =
         edits().any(enables_recovery) && !cluster.instances.values().any(|it| cluster.wants_recovery(it));
     let guarding = cluster
@@ -57,7 +54,7 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, ops: &[&Op]
         .values()
         .filter(|node| is_new && !node.hooks_only)
         .map(|node| (&node.name, "on_failure=recover".to_owned()));
-    let steps = prepared.iter().flat_map(|prepared| &prepared.plan.steps);
+    let steps = plans.iter().flat_map(|plan| &plan.steps);
     // An image is added even if an outdated master candidate cannot take its copy.
     let is_spare_copy = |step: &&Step| {
         matches!(

@@ -1,24 +1,16 @@
-//! Asks the nodes about the pools and volumes of an operation, before it becomes a job.
+//! Asks the nodes about the pools and volumes of an operation.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
-use muster_core::{
-    edit::Edit,
-    model::Cluster,
-    ops::{Op, Prepared, Refusal},
-    placement::Host,
-    storage::VolumeId,
-};
+use muster_core::{edit::Edit, ops::OpenRoles, storage::VolumeId};
 use tokio::time::timeout;
 use tonic::Status;
 
-use crate::{
-    leader::{
-        pools::{self, Detail},
-        state::LeaderState,
-    },
-    services::explain,
+use super::subject::Subject;
+use crate::leader::{
+    pools::{self, Detail},
+    state::LeaderState,
 };
 
 const MIB: u64 = 1024 * 1024;
@@ -26,12 +18,11 @@ const MIB: u64 = 1024 * 1024;
 const REFRESH_LIMIT: Duration = Duration::from_secs(5);
 
 /// Refuses a new pool that none of its nodes can use, which is most likely a typing error.
-pub(super) async fn check_new_pool(term: &LeaderState, cluster: &Cluster, op: &Op) -> Result<(), Status> {
-    let Op::StorageAdd(add) = op else { return Ok(()) };
-    // The job reports a refusal.
-    let edits = explain::prepared_now(&term.handle, cluster, op).map(|it| it.plan.edits).unwrap_or_default();
-    let [Edit::PoolsSet { pools }] = &edits[..] else { return Ok(()) };
-    let Some(pool) = pools.get(&add.name).filter(|_| !add.no_check) else { return Ok(()) };
+pub(super) async fn check_new_pool(term: &LeaderState, subject: &Subject<'_>) -> Result<(), Status> {
+    let (cluster, plan) =
+        (subject.cluster, subject.plan().filter(|_| subject.op.properties().probes_new_pool));
+    let Some([Edit::PoolsSet { pools }]) = plan.map(|plan| &plan.edits[..]) else { return Ok(()) };
+    let Some(pool) = pools.iter().find(|it| cluster.pools.get(&it.name).is_none()) else { return Ok(()) };
     let reports =
         join_all(cluster.nodes_of(pool).map(|node| pools::query(term, pool, node, Detail::Space))).await;
     match reports.first().filter(|_| reports.iter().all(|report| report.problem.is_some())) {
@@ -44,23 +35,10 @@ pub(super) async fn check_new_pool(term: &LeaderState, cluster: &Cluster, op: &O
     }
 }
 
-/// Plans an operation to learn which pools it uses, whatever their last reports say.
-fn planned(term: &LeaderState, cluster: &Cluster, op: &Op) -> Result<Prepared, Refusal> {
-    let mut hosts = term.hosts();
-    let without_pools = |host: &Host| Arc::new(Host { pools: BTreeMap::new(), ..host.clone() });
-    hosts.known = hosts.known.iter().map(|(name, host)| (name.clone(), without_pools(host))).collect();
-    explain::prepared_on(&term.handle, cluster, op, op.open_roles(cluster).map(|_| &hosts))
-}
-
 /// Asks again about those of an operation's pools that are unknown, failing or full, so that a repair counts at once.
-pub(super) async fn refresh_pools(term: &LeaderState, cluster: &Cluster, op: &Op) {
-    if op.placement().is_none() {
-        return;
-    }
-    let doubtful = pools::doubtful(term, cluster);
-    let prepared = (!doubtful.is_empty()).then(|| planned(term, cluster, op).ok()).flatten();
-    let Some(instance) = prepared.as_ref().and_then(|prepared| prepared.plan.claim()) else { return };
-    let used = doubtful
+pub(super) async fn refresh_pools(term: &LeaderState, subject: &Subject<'_>) {
+    let Some(instance) = subject.op.placement().and(subject.instance()) else { return };
+    let used = pools::doubtful(term, subject.cluster)
         .into_iter()
         .filter(|(pool, _)| instance.disks.iter().any(|disk| disk.volume.pool == pool.name));
     let _late_ones_keep_their_report = timeout(
@@ -73,28 +51,21 @@ pub(super) async fn refresh_pools(term: &LeaderState, cluster: &Cluster, op: &Op
 /// Finds the sizes of the volumes that an operation adopts.
 pub(super) async fn adopted_sizes(
     term: &LeaderState,
-    cluster: &Cluster,
-    op: &Op,
+    subject: &Subject<'_>,
 ) -> Result<BTreeMap<VolumeId, u64>, Status> {
+    let (cluster, op) = (subject.cluster, subject.op);
     let (adopted, mut sizes) = (op.adopted(), BTreeMap::new());
     if adopted.is_empty() {
         return Ok(sizes);
     }
-    // The plan has stand-ins for the sizes, to which the policy must not apply.
-    let mut lenient = op.clone();
-    if let Op::InstanceAdd(add) = &mut lenient {
-        add.ignore_ipolicy = true;
-    } else if let Op::InstanceModify(modify) = &mut lenient {
-        modify.ignore_ipolicy = true;
-    }
-    let prepared = planned(term, cluster, &lenient).map_err(|why| Status::failed_precondition(why.0))?;
-    let volumes = prepared.plan.claim().into_iter().flat_map(|instance| instance.volumes());
+    let preview = subject.preview.as_ref().map_err(|why| Status::failed_precondition(&why.0))?;
+    let volumes = preview.instance().into_iter().flat_map(|instance| instance.volumes());
     for (node, volume) in volumes.filter(|(_, it)| it.is_adopted() && adopted.contains(&&it.id())) {
         let (id, name) = (volume.id(), &volume.pool);
         let refuse = |why: &str| {
             Status::failed_precondition(format!("cannot adopt volume {id} of pool {name}: {why}"))
         };
-        if !volume.is_shared() && matches!(op, Op::InstanceAdd(add) if add.primary.is_none()) {
+        if !volume.is_shared() && op.open_roles(cluster).is_some_and(|roles| roles != OpenRoles::Secondary) {
             return Err(refuse("name its node with -n NODE"));
         }
         let pool = cluster.pools.named(name).map_err(|why| refuse(&why.0))?;

@@ -3,19 +3,17 @@
 
 use muster_core::{
     calls::{Call, NodeCall},
-    model::Cluster,
     names::InstanceName,
-    ops::{ObjectKind, Op},
+    ops::{ObjectKind, Plan},
 };
 use muster_proto::v1::RunState;
 use tonic::Status;
 
-use crate::{
-    leader::{cluster_handle::ClusterHandle, reconcile::BusyInstances, stray_guests},
-    services::explain,
-};
+use super::subject::Subject;
+use crate::leader::{cluster_handle::ClusterHandle, reconcile::BusyInstances, stray_guests};
 
-pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, op: &Op) -> Result<(), Status> {
+pub(super) async fn check(handle: &ClusterHandle, subject: &Subject<'_>) -> Result<(), Status> {
+    let (cluster, op) = (subject.cluster, subject.op);
     let name = InstanceName::parse(&op.target()).ok().filter(|_| op.row().object == ObjectKind::Instance);
     let Some(instance) = name.and_then(|name| cluster.instances.get(&name)) else { return Ok(()) };
     let found = stray_guests::find(
@@ -36,15 +34,18 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, op: &Op) ->
     let is_moving = BusyInstances::observe(&handle.view, |job| job.stage().is_some())
         .contains(&instance.name)
         || handle.cluster()?.instances.get(&instance.name).is_none_or(|now| now.serial != instance.serial);
-    let Some(prepared) = explain::prepared_now(handle, cluster, op).ok().filter(|_| !is_moving) else {
+    if is_moving || subject.preview.is_err() {
         return Ok(());
-    };
-    let plan = &prepared.plan;
-    let mut calls = plan.steps.iter().map(|it| &it.call).chain(plan.cleanups.iter().map(|(call, _)| call));
+    }
     let settles = |call: &Call| {
         is_stop(call) || matches!(call, Call::Node(on, NodeCall::GuestStart { .. }) if *on == node || is_left)
     };
-    if plan.steps.is_empty() || calls.any(settles) {
+    let is_safe = |plan: &Plan| {
+        let mut calls =
+            plan.steps.iter().map(|it| &it.call).chain(plan.cleanups.iter().map(|(call, _)| call));
+        plan.steps.is_empty() || calls.any(settles)
+    };
+    if subject.plan().is_some_and(is_safe) {
         return Ok(());
     }
     let why = stray_guests::refusal(&node);

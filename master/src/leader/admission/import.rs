@@ -2,21 +2,21 @@
 
 use muster_core::{
     model::{Cluster, backup::manifest},
-    ops::Op,
+    ops::InstanceAdd,
     text::visible_line,
 };
 use muster_proto::v1;
 use tonic::Status;
 
-use crate::leader::cluster_handle::ClusterHandle;
+use crate::leader::{backups::records, cluster_handle::ClusterHandle};
 
 pub(super) async fn read_source(
     handle: &ClusterHandle,
     cluster: &Cluster,
-    op: &mut Op,
+    add: &mut InstanceAdd,
 ) -> Result<(), Status> {
-    let Op::InstanceAdd(add) = op else { return Ok(()) };
     let Some(source) = &mut add.source else { return Ok(()) };
+    records::prepare(handle, cluster, &source.node, &source.export, None).await;
     // The job reports a node that cannot be used.
     let is_usable = cluster.nodes.get(&source.node).is_some_and(|node| !node.offline && !node.hooks_only);
     let Some(path) = source.path().filter(|_| is_usable) else { return Ok(()) };

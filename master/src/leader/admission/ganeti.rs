@@ -1,54 +1,26 @@
 //! Reads Ganeti's configuration and runtime files through the nodes, so that a job can lock and check what they describe.
 
 use muster_core::{
-    ganeti::SourceInstance,
+    ganeti::{SourceCluster, SourceInstance},
     model::Cluster,
     names::{InstanceName, NodeName},
-    ops::{GanetiFinish, Op},
-    text::visible_line,
 };
 use muster_proto::v1::read_ganeti_request::Part;
 use serde::de::DeserializeOwned;
-use tonic::Status;
 
 use crate::leader::cluster_handle::ClusterHandle;
 
-struct Reader<'a> {
-    handle: &'a ClusterHandle,
-    cluster: &'a Cluster,
-}
-
-pub(super) async fn read(handle: &ClusterHandle, cluster: &Cluster, op: &mut Op) -> Result<(), Status> {
-    let read = Reader { handle, cluster }.complete(op).await;
-    read.map_err(|why| {
-        Status::failed_precondition(format!(
-            "cannot {}: {}",
-            op.row().action_on(&op.target()),
-            visible_line(&why)
-        ))
-    })
+pub(super) struct Reader<'a> {
+    pub(super) handle: &'a ClusterHandle,
+    pub(super) cluster: &'a Cluster,
 }
 
 impl Reader<'_> {
-    async fn complete(&self, op: &mut Op) -> Result<(), String> {
-        if let Op::GanetiClusterImport(op) = op {
-            let master = self
-                .master(op.node.as_ref())
-                .await
-                .map_err(|why| format!("{why}; --node names another node of the Ganeti cluster"))?;
-            op.found = self.ask(&master, Some(Part::Cluster(true))).await?;
-        } else if self.cluster.transition.is_none() {
-            // The job says so.
-        } else if let Op::GanetiInstanceImport(op) = op {
-            let source = self.instance(&op.instance).await?;
-            (op.instance, op.found) = (source.record.name.clone(), Some(source));
-        } else if let Op::GanetiGiveBack(op) = op {
-            op.master = Some(self.master(None).await?);
-        } else if let Op::GanetiFinish(GanetiFinish { abandon: false, found, .. }) = op {
-            let read = async { self.ask(&self.master(None).await?, Some(Part::Cluster(true))).await };
-            *found = read.await.map_err(|why| format!("{why}; if Ganeti is gone, use --abandon"))?;
-        }
-        Ok(())
+    pub(super) async fn configuration(
+        &self,
+        asked: Option<&NodeName>,
+    ) -> Result<Option<Box<SourceCluster>>, String> {
+        self.ask(&self.master(asked).await?, Some(Part::Cluster(true))).await
     }
 
     async fn ask<T: DeserializeOwned>(&self, node: &NodeName, part: Option<Part>) -> Result<T, String> {
@@ -73,7 +45,7 @@ impl Reader<'_> {
     }
 
     /// Finds Ganeti's present master node.
-    async fn master(&self, asked: Option<&NodeName>) -> Result<NodeName, String> {
+    pub(super) async fn master(&self, asked: Option<&NodeName>) -> Result<NodeName, String> {
         let last = || self.node(&self.cluster.transition.as_ref()?.master).ok();
         let asked = asked
             .map(|name| self.node(name))
@@ -83,7 +55,7 @@ impl Reader<'_> {
         self.node(&self.ask(&asked, None).await?)
     }
 
-    async fn instance(&self, name: &InstanceName) -> Result<Box<SourceInstance>, String> {
+    pub(super) async fn instance(&self, name: &InstanceName) -> Result<Box<SourceInstance>, String> {
         let master = self.master(None).await?;
         let mut source: Box<SourceInstance> =
             self.ask(&master, Some(Part::Instance(name.to_string()))).await?;

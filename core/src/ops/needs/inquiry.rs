@@ -1,0 +1,56 @@
+//! What the master reads from nodes for a job.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    facts::NodeFacts,
+    ganeti::{SourceCluster, SourceInstance},
+    names::{InstanceName, NodeName},
+    ops::{ClusterReconcile, ExportContext, InstanceAdd, PendingNode, SubmitContext},
+    storage::VolumeId,
+};
+
+/// Something to read before an operation can be locked and planned, with the place for the answer.
+#[derive(Debug)]
+pub enum Inquiry<'a> {
+    /// The backups of an instance on a node. Their records are brought up to date.
+    Backups {
+        node: &'a NodeName,
+        instance: &'a InstanceName,
+        context: Option<&'a mut ExportContext>,
+    },
+    /// The export from which a new instance is restored.
+    Source(&'a mut InstanceAdd),
+    /// Ganeti's configuration, found through this node or the last known master.
+    GanetiCluster {
+        node: Option<&'a NodeName>,
+        found: &'a mut Option<Box<SourceCluster>>,
+        advice: &'static str,
+    },
+    /// An instance of Ganeti, and its full name.
+    GanetiInstance {
+        name: &'a mut InstanceName,
+        found: &'a mut Option<Box<SourceInstance>>,
+    },
+    GanetiMaster(&'a mut Option<NodeName>),
+    /// The differences between the configuration and the nodes.
+    Comparison(&'a mut ClusterReconcile),
+}
+
+/// The parts of a [`SubmitContext`] that admission finds.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Findings {
+    pub pending: Option<PendingNode>,
+    pub node_facts: Option<NodeFacts>,
+    pub unfit_nodes: BTreeMap<NodeName, String>,
+    pub adopted_mib: BTreeMap<VolumeId, u64>,
+}
+
+impl SubmitContext {
+    /// Returns the context of a job that has been admitted.
+    #[must_use]
+    pub fn admitted(self, findings: Findings) -> Self {
+        let Findings { pending, node_facts, unfit_nodes, adopted_mib } = findings;
+        SubmitContext { pending, node_facts, unfit_nodes, adopted_mib, awaits_admission: false, ..self }
+    }
+}

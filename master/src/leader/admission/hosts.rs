@@ -1,0 +1,102 @@
+//! Checks that the nodes of a plan answer, and that their hosts can do their part.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use muster_core::{disk_template::DiskTemplate, model::Cluster, names::NodeName, ops::Plan};
+use muster_proto::{convert::host::node_facts, v1};
+use tonic::Status;
+
+use crate::{
+    leader::{cluster_handle::ClusterHandle, state::LeaderState},
+    nodes::CallError,
+};
+
+fn is_online(cluster: &Cluster, name: &NodeName) -> bool {
+    cluster.nodes.get(name).is_some_and(|node| !node.offline)
+}
+
+/// Asks a node for its state, since its last report may be older than a repair.
+async fn fresh_state(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    node: &NodeName,
+) -> Option<Arc<v1::NodeState>> {
+    if !is_online(cluster, node) {
+        return None;
+    }
+    handle.nodes.refresh_live(std::slice::from_ref(node)).await.remove(node)?.ok()
+}
+
+/// Nothing is stopped or made for an operation that can only fail, as a node that it needs is silent. Only those count that are
+/// known to be, and still are.
+pub(super) async fn check_reachable(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    plans: &[&Plan],
+) -> Result<(), Status> {
+    let mut needed = BTreeSet::from_iter(plans.iter().flat_map(|plan| plan.needs()));
+    needed.retain(|name| is_online(cluster, name) && handle.nodes.not_reached(name).is_some());
+    for name in needed {
+        let Ok(client) = handle.nodes.node(name) else { continue };
+        match client.hello(false).await {
+            Ok(_) => {}
+            Err(CallError::NotReached(why)) => {
+                return Err(Status::failed_precondition(format!(
+                    "{name} is needed for this operation, but is unreachable: {why}; if its host is down: gnt-node \
+                     modify --offline yes {name}"
+                )));
+            }
+            Err(CallError::Incompatible(why)) => {
+                return Err(Status::failed_precondition(format!(
+                    "{name} is needed for this operation, but {why}"
+                )));
+            }
+            Err(CallError::Refused { message, .. }) => {
+                let text = format!("{name} is needed for this operation, but rejects this master: {message}");
+                return Err(Status::failed_precondition(text));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the nodes which get an instance on the shared directory have that directory.
+pub(super) async fn check_shared_dir(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    plans: &[&Plan],
+) -> Result<(), Status> {
+    let template = DiskTemplate::SharedFile.as_str();
+    let nodes = BTreeSet::from_iter(plans.iter().flat_map(|plan| plan.shared_dir_arrivals(cluster)));
+    for node in nodes {
+        let Some(state) = fresh_state(handle, cluster, node).await else { continue };
+        if !state.disk_templates.iter().any(|kept| kept == template) {
+            return Err(Status::failed_precondition(format!(
+                "{node} cannot store disks of the template {template}: in its configuration file, set \
+                 shared_storage_dir to the directory that all nodes share, and restart its daemon"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the hosts have QEMU's programs, and KVM where a guest insists on it.
+pub(super) async fn check_programs(
+    term: &LeaderState,
+    cluster: &Cluster,
+    plans: &[&Plan],
+) -> Result<(), Status> {
+    let needs = BTreeSet::from_iter(plans.iter().flat_map(|plan| plan.host_needs(cluster)));
+    for (node, need) in needs {
+        if term.host_facts.get(node).and_then(|kept| need.lacking(cluster, &kept.facts)).is_none() {
+            continue;
+        }
+        let host = fresh_state(&term.handle, cluster, node).await.and_then(|state| state.host.clone());
+        if let Some(lacking) = host.and_then(|host| need.lacking(cluster, &node_facts(host))) {
+            return Err(Status::failed_precondition(format!(
+                "{node} cannot run instances: it lacks {lacking}"
+            )));
+        }
+    }
+    Ok(())
+}

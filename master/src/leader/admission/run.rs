@@ -1,0 +1,86 @@
+//! The order of the checks, and their time limits for jobs that are in the queue already.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::try_join_all;
+use muster_core::{
+    engine::{Admitted, Input},
+    ops::{Findings, Op, Refusal},
+};
+use tokio::time::timeout;
+use tonic::Status;
+
+use super::{hosts, inquiry, os, placement, protocol, storage, stray_guest, subject::Subject};
+use crate::leader::state::LeaderState;
+
+/// The children of a job that are checked at once. Each may call every node.
+const CHILDREN_AT_ONCE: usize = 20;
+/// After this time a queued job goes ahead, and its own calls find out what is wrong with the node.
+const QUEUED_LIMIT: Duration = Duration::from_secs(60);
+/// The same for a restart or recovery. Nodes that are known to be dead are not asked at all.
+const URGENT_LIMIT: Duration = Duration::from_secs(1);
+
+/// Completes an operation with what it must know from the nodes, and refuses it if one lacks something.
+pub(crate) async fn admit(term: &LeaderState, op: &mut Op) -> Result<Findings, Status> {
+    let handle = &term.handle;
+    let Some(cluster) = handle.view.cluster() else { return Ok(Findings::default()) };
+    inquiry::complete(handle, &cluster, op).await?;
+    let (cluster, known) = (handle.cluster()?, term.hosts());
+    let subject = Subject::new(term, &cluster, &known, op);
+    // Each child is admitted again in its turn. A parent that does not wait for their results is refused
+    // here, so that it does not begin what cannot be completed.
+    let children =
+        subject.plan().into_iter().filter(|plan| !plan.awaits_follow_ups).flat_map(|plan| &plan.follow_ups);
+    let children = Vec::from_iter(children.map(|child| Subject::new(term, &cluster, &known, &child.op)));
+    // Placement avoids the nodes that would fail these checks.
+    let named = Some(&subject).filter(|it| !it.is_open());
+    let plans = Vec::from_iter(named.into_iter().chain(&children).filter_map(Subject::plan));
+    hosts::check_reachable(handle, &cluster, &plans).await?;
+    stray_guest::check(handle, &subject).await?;
+    hosts::check_shared_dir(handle, &cluster, &plans).await?;
+    protocol::check(handle, &cluster, &plans).await?;
+    let mut findings = gather(term, &subject).await?;
+    for some in children.chunks(CHILDREN_AT_ONCE) {
+        let found =
+            try_join_all(Vec::from_iter(some.iter().map(|child| gather_for_child(term, child)))).await?;
+        findings.adopted_mib.extend(found.into_iter().flat_map(|it| it.adopted_mib));
+    }
+    hosts::check_programs(term, &cluster, &plans).await?;
+    if subject.op.placement().is_some() || !children.is_empty() || subject.preview.is_err() {
+        // The job must decide by reports that are no older than these.
+        handle.answer(Input::Hosts(term.hosts())).await;
+    }
+    Ok(findings)
+}
+
+async fn gather(term: &LeaderState, subject: &Subject<'_>) -> Result<Findings, Status> {
+    os::check(&term.handle, subject).await?;
+    storage::check_new_pool(term, subject).await?;
+    storage::refresh_pools(term, subject).await;
+    Ok(Findings {
+        adopted_mib: storage::adopted_sizes(term, subject).await?,
+        unfit_nodes: placement::unfit_nodes(term, subject).await?,
+        pending: term.pending(subject.op),
+        node_facts: term.facts_for(subject.op),
+    })
+}
+
+async fn gather_for_child(term: &LeaderState, child: &Subject<'_>) -> Result<Findings, Status> {
+    let found = gather(term, child).await;
+    found.map_err(|why| Status::new(why.code(), format!("{}: {}", child.op.target(), why.message())))
+}
+
+/// Performs [`muster_core::engine::Effect::Admit`].
+pub(crate) async fn admit_queued(term: Arc<LeaderState>, job: u64, mut op: Op, is_urgent: bool) {
+    let limit = if is_urgent { URGENT_LIMIT } else { QUEUED_LIMIT };
+    let found = timeout(limit, admit(&term, &mut op)).await;
+    let answer = match found {
+        Ok(Ok(findings)) => Ok(Box::new(Admitted { op, findings })),
+        Ok(Err(status)) => Err(Refusal(status.message().to_owned())),
+        Err(_) => {
+            tracing::warn!(job, ?limit, "a node has not answered in time: the job starts without its answer");
+            Ok(Admitted::as_is(op))
+        }
+    };
+    term.handle.answer(Input::Admitted(job, answer)).await;
+}

@@ -1,0 +1,55 @@
+//! An operation under admission, with the one plan that all checks share.
+
+use muster_core::{
+    model::{Cluster, Instance},
+    ops::{CheckInput, Op, Plan, Preview, Refusal, Repair, SubmitContext},
+    placement::Hosts,
+};
+use muster_host::wall_clock_ms;
+use uuid::Uuid;
+
+use crate::leader::{cluster_handle::ClusterHandle, state::LeaderState};
+
+/// An operation, and what it would do now.
+pub(super) struct Subject<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) op: &'a Op,
+    /// A refusal is left to the job, which may run on another configuration.
+    pub(super) preview: Result<Preview, Refusal>,
+}
+
+impl<'a> Subject<'a> {
+    pub(super) fn new(term: &LeaderState, cluster: &'a Cluster, hosts: &Hosts, op: &'a Op) -> Self {
+        let context = &SubmitContext {
+            seed: Uuid::new_v4(),
+            now_ms: wall_clock_ms(),
+            repair: repair(&term.handle, op),
+            ..SubmitContext::default()
+        };
+        let (local, undone) = (term.handle.nodes.local(), term.handle.view.admission().undone);
+        let given = CheckInput { cluster, context, local: local.name(), undone: &undone, hosts: Some(hosts) };
+        Subject { cluster, op, preview: Preview::of(op, given) }
+    }
+
+    pub(super) fn plan(&self) -> Option<&Plan> {
+        self.preview.as_ref().ok()?.plan()
+    }
+
+    /// Returns the instance that it would commit.
+    pub(super) fn instance(&self) -> Option<&Instance> {
+        self.preview.as_ref().ok()?.instance()
+    }
+
+    /// Whether placement will choose any of its nodes.
+    pub(super) fn is_open(&self) -> bool {
+        self.op.open_roles(self.cluster).is_some()
+    }
+}
+
+/// What the job that a repair names has left undone.
+pub(crate) fn repair(handle: &ClusterHandle, op: &Op) -> Option<Repair> {
+    let job = handle.view.job(op.properties().repairs?)?.job;
+    let calls = job.failed_undos.iter().filter(|undo| !undo.repaired).map(|undo| undo.call.clone());
+    let gave_up = job.blocked_call().is_some();
+    Some(Repair { locks: job.submission.locks(), calls: calls.collect(), gave_up })
+}
