@@ -21,6 +21,8 @@ pub struct JobBrief {
     pub reason: String,
     pub dry_run: bool,
     pub request_id: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_digest: Option<Uuid>,
     pub submitted_ms: u64,
     pub started_ms: Option<u64>,
     pub ended_ms: Option<u64>,
@@ -64,6 +66,7 @@ impl Job {
             reason: submission.reason.clone(),
             dry_run: submission.dry_run,
             request_id: submission.request_id.clone(),
+            request_digest: submission.context.request_digest,
             submitted_ms: submission.context.now_ms,
             started_ms: self.started_ms,
             ended_ms: self.ended_ms,

@@ -266,6 +266,9 @@ pub struct SubmitContext {
     /// Whether the job has yet to pass admission, which supplies the [`Findings`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_admission: bool,
+    /// Identifies what the client asked for under its request ID. Jobs from before 0.3.0 have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_digest: Option<Uuid>,
     /// Filled in by the engine for each check, and not stored.
     #[serde(skip)]
     pub pending_addresses: PendingAddresses,

@@ -171,7 +171,8 @@ pub struct Driver<S, C, I> {
     failpoints: Failpoints,
     next_job: u64,
     queue: QueueState,
-    requests: BTreeMap<String, u64>,
+    /// The listed jobs, by user and request ID.
+    requests: BTreeMap<(String, String), u64>,
     followed: submit::Followed,
     /// Whether a submission waits for the flush.
     submitted: bool,
@@ -186,12 +187,12 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
     /// A driver over what the store holds; what was going goes on with the first flush.
     pub fn new(local: NodeName, loaded: Loaded, store: S, clock: C, ids: I, failpoints: Failpoints) -> Self {
         let Loaded { cluster, jobs, finished, backlog, hosts, queue, filters, next_job, alive_ms } = loaded;
-        let named = jobs.iter().map(|job| (&job.submission.request_id, job.id()));
-        let named: Vec<(&String, u64)> =
-            named.chain(finished.iter().map(|job| (&job.request_id, job.id))).collect();
-        let next_job = next_job.max(named.iter().map(|(_, id)| *id).max().unwrap_or(0) + 1);
-        let named = named.into_iter().filter(|(request, _)| !request.is_empty());
-        let requests = named.map(|(request, id)| (request.clone(), id)).collect();
+        let named = jobs.iter().map(|job| (&job.submission.user, &job.submission.request_id, job.id()));
+        let named =
+            Vec::from_iter(named.chain(finished.iter().map(|job| (&job.user, &job.request_id, job.id))));
+        let next_job = next_job.max(named.iter().map(|(.., id)| *id).max().unwrap_or(0) + 1);
+        let named = named.into_iter().filter(|(_, request, _)| !request.is_empty());
+        let requests = named.map(|(user, request, id)| ((user.clone(), request.clone()), id)).collect();
         let stored =
             Stored { cluster, jobs, finished, backlog, hosts, paused: queue.paused, filters, alive_ms };
         let (engine, output) = Engine::recover(local, stored, clock.now());

@@ -119,7 +119,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         for id in ids {
             match self.engine.forget(id) {
                 Ok(job) => {
-                    self.requests.remove(&job.request_id);
+                    self.requests.remove(&(job.user.clone(), job.request_id.clone()));
                     self.writes.delete(keys::finished(id));
                     self.released.archived.push(id);
                     answer.archived.push(id);

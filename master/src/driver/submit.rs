@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use muster_core::{
-    engine::{Dependency, Ending, Input, Job, Priority, Submission, SubmitError},
+    engine::{Dependency, Ending, Input, Job, JobBrief, Priority, Submission, SubmitError},
     model::Cluster,
     ops::{Findings, Op, Repair, SubmitContext},
 };
@@ -23,6 +23,8 @@ pub struct Request {
     pub dry_run: bool,
     /// The client's id for the request; empty for none.
     pub request_id: String,
+    /// See [`SubmitContext::request_digest`].
+    pub request_digest: Option<Uuid>,
     /// The result of its admission. Without one, the job waits for that in the queue.
     pub findings: Option<Findings>,
     /// The cluster that an init would make.
@@ -48,6 +50,7 @@ impl Request {
             reason: String::new(),
             dry_run: false,
             request_id: String::new(),
+            request_digest: None,
             findings: None,
             new_cluster: None,
             depends: Vec::new(),
@@ -85,6 +88,9 @@ pub enum SubmitRefusal {
     /// It would give up a blocked job before its dependencies have ended.
     #[error("job {0} is blocked, and repairing it abandons it immediately: omit --depend")]
     RepairDepends(u64),
+    /// Its caller has used its ID for another request.
+    #[error("request ID {id:?} was already used for a different request, job {job}: choose a new ID")]
+    ReusedId { id: String, job: u64 },
     /// The store can't be read.
     #[error("{0}")]
     Store(String),
@@ -92,11 +98,26 @@ pub enum SubmitRefusal {
 
 impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
     pub(super) fn submit(&mut self, request: Request, reply: SubmitReply) {
-        let answer = match self.requests.get(&request.request_id) {
-            Some(first) => Ok(*first),
+        let answer = match self.requests.get(&(request.user.clone(), request.request_id.clone())) {
+            Some(first) => self.repeat(*first, &request),
             None => self.take_submission(request),
         };
         self.released.replies.push(Box::new(move || reply(answer)));
+    }
+
+    /// Returns the first job of a request ID, if the request is the same.
+    fn repeat(&self, job: u64, request: &Request) -> Result<u64, SubmitRefusal> {
+        let finished = || self.engine.finished().get(&job).map(|brief| JobBrief::clone(brief));
+        let first =
+            self.engine.job(job).map(Job::brief).or_else(finished).ok_or(SubmitRefusal::UnknownJob(job))?;
+        let is_same = match first.request_digest {
+            Some(digest) => request.request_digest == Some(digest),
+            None => {
+                (first.row, &first.target, first.dry_run)
+                    == (request.op.row(), &request.op.target(), request.dry_run)
+            }
+        };
+        if is_same { Ok(job) } else { Err(SubmitRefusal::ReusedId { id: first.request_id, job }) }
     }
 
     fn take_submission(&mut self, request: Request) -> Result<u64, SubmitRefusal> {
@@ -117,6 +138,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             now_ms: self.clock.now().wall_ms,
             repair,
             awaits_admission: true,
+            request_digest: request.request_digest,
             ..SubmitContext::default()
         };
         let context = request.findings.into_iter().fold(context, SubmitContext::admitted);
@@ -150,7 +172,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         }
         self.next_job += 1;
         if !submission.request_id.is_empty() {
-            self.requests.insert(submission.request_id.clone(), id);
+            self.requests.insert((submission.user.clone(), submission.request_id.clone()), id);
         }
         self.submitted = true;
         self.input(Input::Submit(Box::new(submission)));

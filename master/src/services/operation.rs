@@ -4,16 +4,18 @@ use std::sync::Arc;
 
 use muster_core::ops::{Findings, cluster_for};
 use muster_proto::{
-    convert,
+    convert::{self, operation::Submit},
     transport::Peer,
     v1::{self, operation_service_server::OperationService},
 };
 use tonic::{Request, Response, Status};
+use uuid::Uuid;
 
 use super::caller;
 use crate::{
     driver::{self, SubmitRefusal, view::View},
     leader::{admission, master::Master, state::LeaderState},
+    store::encode,
 };
 
 pub(crate) struct Operations(pub(crate) Arc<Master>);
@@ -28,6 +30,7 @@ impl OperationService for Operations {
         let master = &self.0;
         let host = caller::host(&peer, &master.config.name);
         let mut submit = convert::operation::submit(request.into_inner(), &host)?;
+        let request_digest = (!submit.request_id.is_empty()).then(|| digest(&peer, &submit));
         if let Some(cluster) = master.term.handle.view.cluster() {
             submit.op.write_out_names(&cluster);
         }
@@ -40,6 +43,7 @@ impl OperationService for Operations {
             reason: submit.reason,
             dry_run: submit.dry_run,
             request_id: submit.request_id,
+            request_digest,
             depends: submit.depends,
             priority: submit.priority,
             parent: submit.parent,
@@ -68,6 +72,14 @@ async fn admit(term: &LeaderState, request: &mut driver::Request) -> Result<Find
     admission::admit(term, &mut request.op).await
 }
 
+/// Identifies a request as the client sent it. A retry may give another reason or priority.
+fn digest(peer: &Peer, submit: &Submit) -> Uuid {
+    // A certificate can have the name of a local user.
+    let is_certificate = matches!(peer, Peer::Tls { .. });
+    let request = encode(&(is_certificate, &submit.op, submit.dry_run, &submit.depends));
+    Uuid::new_v5(&Uuid::nil(), request.as_ref())
+}
+
 /// Whether a listed job has the request's ID.
 fn is_repeated(view: &View, request: &driver::Request) -> bool {
     let is_same = |user: &str, id: &str| user == request.user && id == request.request_id;
@@ -82,6 +94,7 @@ fn refused(why: &SubmitRefusal) -> Status {
     match why {
         SubmitRefusal::Full(_) => Status::resource_exhausted(text),
         SubmitRefusal::UnknownJob(_) => Status::not_found(text),
+        SubmitRefusal::ReusedId { .. } => Status::already_exists(text),
         SubmitRefusal::Drained
         | SubmitRefusal::Filtered(_)
         | SubmitRefusal::Ended { .. }
