@@ -9239,6 +9239,9 @@ pub struct BalancePlan {
     /// The cluster after the last step, in the text format.
     #[prost(string, tag = "7")]
     pub end_state: ::prost::alloc::string::String,
+    /// Why instance-place.d could not be asked, or keeps instances on their nodes.
+    #[prost(string, repeated, tag = "8")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BalanceStep {
@@ -9297,6 +9300,9 @@ pub struct Capacity {
     /// The refusal of one more.
     #[prost(string, tag = "7")]
     pub explanation: ::prost::alloc::string::String,
+    /// Why instance-place.d could not be asked.
+    #[prost(string, repeated, tag = "8")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CapacityLimit {
@@ -9768,7 +9774,8 @@ pub struct SubmitRequest {
     /// Locks, checks and pre scripts run; nothing is changed.
     #[prost(bool, tag = "3")]
     pub dry_run: bool,
-    /// Drawn by the client: a repeated submission returns the first job's id.
+    /// Drawn by the client: if its user repeats the submission, the answer is the first job's id. The same ID with
+    /// another operation, dry_run or dependencies is refused with ALREADY_EXISTS.
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
     /// Jobs that must be over before this one starts; at most 100.

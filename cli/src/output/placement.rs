@@ -68,7 +68,12 @@ pub(crate) fn plan_text(plan: &BalancePlan) -> String {
         plan.remaining.iter().take(REMAINING_SHOWN).map(|problem| format!("  {}\n", visible(problem))),
     );
     text.extend((plan.remaining.len() > REMAINING_SHOWN).then_some("  ...\n"));
-    text
+    text + &notes(&plan.warnings)
+}
+
+/// Lists what kept the placement scripts from answering, which qualifies the result.
+fn notes(warnings: &[String]) -> String {
+    warnings.iter().map(|warning| format!("Note: {}\n", visible(warning))).collect()
 }
 
 pub(crate) fn plan_json(plan: &BalancePlan) -> Json {
@@ -82,7 +87,7 @@ pub(crate) fn plan_json(plan: &BalancePlan) -> Json {
     json!({
         "steps": Vec::from_iter(plan.steps.iter().map(step)), "copied_mib": copied_mib(plan, true) + copied_mib(plan, false),
         "score_before": plan.score_before, "score_after": plan.score_after, "violations_before": plan.violations_before,
-        "violations_after": plan.violations_after, "remaining": plan.remaining,
+        "violations_after": plan.violations_after, "remaining": plan.remaining, "warnings": plan.warnings,
     })
 }
 
@@ -115,7 +120,7 @@ pub(crate) fn capacity_text(capacity: &Capacity) -> String {
     text.extend(
         (!capacity.explanation.is_empty()).then(|| format!("One more: {}\n", visible(&capacity.explanation))),
     );
-    text
+    text + &notes(&capacity.warnings)
 }
 
 pub(crate) fn capacity_json(capacity: &Capacity) -> Json {
@@ -125,5 +130,6 @@ pub(crate) fn capacity_json(capacity: &Capacity) -> Json {
         "disk_template": capacity.disk_template, "memory_mib": each.memory_mib, "vcpus": each.vcpus, "disk_mib": each.disk_mib,
         "count": capacity.count, "groups": std::collections::BTreeMap::from_iter(&capacity.groups),
         "is_lower_bound": capacity.is_lower_bound, "limits": Vec::from_iter(limits), "explanation": capacity.explanation,
+        "warnings": capacity.warnings,
     })
 }

@@ -83,7 +83,7 @@ pub use lost_replicas::ReplicaLoss;
 pub use new_master::ROUND_ATTEMPTS;
 pub use other_runs::DirectoryRun;
 pub use outcome::{ErrorKind, JobError, Outcome};
-pub use placing::{AllocatorCall, DENIALS_MAX, JobPlacement, PlacingStep};
+pub use placing::{AllocatorCall, DENIALS_MAX, JobPlacement, PlaceQuery, PlacingStep};
 pub use precedence::{MASTER_USER, STALLED_AFTER_MS};
 pub use recover::Stored;
 pub use rerun::{HookRerun, RerunError, meaning};

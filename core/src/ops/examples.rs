@@ -17,8 +17,8 @@ use super::{InstanceAdd, PendingNode, SubmitContext};
 use crate::{
     certificates::ClientRole,
     devices::{
-        BUS_SLOT_FIRST, DeviceChange, DeviceName, DeviceRef, DeviceSettings, DiskSettings, Mac, Slot,
-        VolumeRef, parse_indexed,
+        BUS_SLOT_FIRST, DeviceChange, DeviceName, DeviceRef, DeviceSettings, Mac, Slot, VolumeRef,
+        parse_indexed,
     },
     disk_template::DiskTemplate,
     facts::NodeFacts,
@@ -504,29 +504,9 @@ pub fn context_pending(name: &str) -> SubmitContext {
 /// The addition of `new1` on node2, with a disk `sda` of 1 GiB if the template has disks.
 pub fn instance_add(template: DiskTemplate, secondary: Option<&str>) -> InstanceAdd {
     InstanceAdd {
-        name: instance_name("new1"),
         primary: Some(node_name("node2")),
         secondary: secondary.map(node_name),
-        template,
-        disks: DiskSettings::from_short_form(template.has_disks().then_some(1024), None),
-        nics: Vec::new(),
-        no_nics: false,
-        os: Some(OsName::parse("none").expect("examples use good names")),
-        hv: ParamChange::default(),
-        be: ParamChange::default(),
-        os_params: ParamChange::default(),
-        force_variant: false,
-        ignore_ipolicy: false,
-        no_install: false,
-        no_start: false,
-        no_wait_for_sync: false,
-        tags: Tags::default(),
-        source: None,
-        cloud_init: Default::default(),
-        os_params_private: Default::default(),
-        os_params_secret: Default::default(),
-        placement: Default::default(),
-        pool: None,
+        ..InstanceAdd::new(instance_name("new1"), template, 1024)
     }
 }
 

@@ -87,8 +87,8 @@ pub use condition::Condition;
 pub use full_names::KnownName;
 pub use hooks::points::{
     ADDRESS_GIVEN_UP, ADDRESS_TAKEN, ADDRESS_VARIABLES, AFTER_VARIABLES, AddressPoint, EVENT_POINTS,
-    EventPoint, GLOBAL_PREFIX, PLACE_CANDIDATES, PLACE_VARIABLES, SYNC_PREFIX, SYNC_VARIABLES, address_env,
-    address_points, event_env, job_env, place_env, point_directories, roll_env, sync_env,
+    EventPoint, GLOBAL_PREFIX, PLACE_CANDIDATES, PLACE_VARIABLES, PlaceSubject, SYNC_PREFIX, SYNC_VARIABLES,
+    address_env, address_points, event_env, job_env, place_env, point_directories, roll_env, sync_env,
 };
 pub use hooks::{HookObject, HookRow, Hooks};
 pub use mirror::replica_check::{ReplicaCheck, ReplicaSource};

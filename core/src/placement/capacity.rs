@@ -14,6 +14,7 @@ use super::{
 use crate::{
     disk_template::{DiskTemplate, Reach},
     groups::AllocPolicy,
+    hooks::PLACE_DIRECTORY,
     ipolicy::{InstancePolicy, Limit},
     model::Cluster,
     params::{BeParams, Overrides, ParamChange, ParamError, resolve},
@@ -37,6 +38,8 @@ pub struct CapacityRequest {
     pub tags: Tags,
     /// Counts in this group alone.
     pub group: Option<String>,
+    /// The nodes that `instance-place.d` has ruled out, with the reasons.
+    pub vetoes: BTreeMap<String, String>,
 }
 
 /// The instance that is counted.
@@ -65,7 +68,11 @@ pub struct Capacity {
 
 impl Size {
     /// Completes a request with the most common disk template, the policy's standard instance, and the cluster's defaults.
-    fn of(request: &CapacityRequest, model: &Model, cluster: Option<&Cluster>) -> Result<Self, ParamError> {
+    pub fn of(
+        request: &CapacityRequest,
+        model: &Model,
+        cluster: Option<&Cluster>,
+    ) -> Result<Self, ParamError> {
         let count = |template: &DiskTemplate| {
             model.entries.iter().filter(|it| it.guest.template == template.ganeti_name()).count()
         };
@@ -138,8 +145,8 @@ impl Size {
         (!violations.is_empty()).then(|| format!("its instance policy forbids it: {}", violations.join("; ")))
     }
 
-    fn request(&self, model: &Model, only: Option<&str>) -> Request {
-        let layout = model.layout();
+    fn request(&self, model: &Model, wanted: &CapacityRequest) -> Request {
+        let (layout, only) = (model.layout(), wanted.group.as_deref());
         let mut request = Request {
             guest: self.guest(layout.overhead),
             is_live: false,
@@ -154,7 +161,9 @@ impl Size {
                 continue;
             }
             let nodes = layout.nodes.iter().filter(|node| node.group == index);
-            let primaries: Vec<String> = nodes.map(|node| node.name().to_owned()).collect();
+            let (vetoed, primaries): (Vec<String>, Vec<String>) =
+                nodes.map(|node| node.name().to_owned()).partition(|node| wanted.vetoes.contains_key(node));
+            request.excluded.extend(vetoed.iter().map(|node| (node.clone(), wanted.vetoes[node].clone())));
             request.candidates.push(Candidates {
                 secondaries: (request.guest.reach == Reach::Secondary).then(|| primaries.clone()),
                 primaries,
@@ -179,7 +188,7 @@ pub fn capacity(
     let tried = layout.groups_named(group)?.into_iter().map(|index| (layout.groups[index].name.clone(), 0));
     let mut groups: BTreeMap<String, usize> = tried.collect();
     let size = Size::of(wanted, &model, cluster).map_err(|error| error.0)?;
-    let request = size.request(&model, group);
+    let request = size.request(&model, wanted);
     let (demand, pools) = (model.demand(&request.guest), model.pools(&request.candidates));
     let change = Change { before: None, demand: &demand, is_live: false };
     for _ in 0..COUNT_MAX.min(TRIES_MAX / layout.nodes.len().max(1)) {
@@ -188,6 +197,8 @@ pub fn capacity(
             for (_, violation) in model.rejected(&change, &pools).1.iter().flat_map(|it| &it.violations) {
                 *limits.entry(violation.cause()).or_default() += 1;
             }
+            let vetoed = wanted.vetoes.keys().filter(|node| request.excluded.contains_key(*node)).count();
+            limits.extend((vetoed > 0).then_some((PLACE_DIRECTORY, vetoed)));
             let mut limits: Vec<_> =
                 limits.into_iter().map(|(cause, nodes)| (cause.to_owned(), nodes)).collect();
             limits.sort_by_key(|(_, nodes)| std::cmp::Reverse(*nodes));

@@ -35,8 +35,9 @@ mod tags;
 mod tests;
 pub mod text;
 mod usage;
+mod vetoes;
 
-pub use balance::{BalanceOptions, BalancePlan, Move, balance};
+pub use balance::{BalanceOptions, BalancePlan, Move, balance, movable};
 pub use capacity::{Capacity, CapacityRequest, Size, capacity};
 pub use choose::{Candidates, Choice, Request};
 pub use explain::by_reason;

@@ -7,6 +7,7 @@ use super::{
     pools::Shares,
     score::Objective,
     usage::{Assignment, Demand, Rules, Usage},
+    vetoes::Vetoes,
 };
 use crate::{disk_template::Reach, params::NodeFilter};
 
@@ -73,6 +74,7 @@ pub(super) struct Entry {
     pub(super) guest: Arc<Guest>,
     pub(super) demand: Demand,
     pub(super) at: Assignment,
+    pub(super) vetoes: Option<Arc<Vetoes>>,
 }
 
 /// A cluster as placement sees it.
@@ -132,13 +134,17 @@ impl Model {
         self.by_name.get(name).map(|index| &self.entries[*index])
     }
 
+    pub(super) fn entry_mut(&mut self, name: &str) -> Option<&mut Entry> {
+        self.by_name.get(name).map(|index| &mut self.entries[*index])
+    }
+
     /// Adds an instance, in place of any of the same name.
     pub(super) fn insert(&mut self, guest: Guest, at: Assignment) {
         self.remove(&guest.name);
         let demand = self.demand(&guest);
         self.usage.add(&demand, at);
         self.by_name.insert(guest.name.clone(), self.entries.len());
-        self.entries.push(Entry { guest: Arc::new(guest), demand, at });
+        self.entries.push(Entry { guest: Arc::new(guest), demand, at, vetoes: None });
     }
 
     pub(super) fn remove(&mut self, name: &str) {

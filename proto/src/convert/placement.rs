@@ -116,6 +116,7 @@ pub fn balance_plan(plan: BalancePlan, with_end_state: bool) -> v1::BalancePlan 
             .take(REMAINING_MAX)
             .map(|it| format!("{} {}", it.object, it.text))
             .collect(),
+        warnings: Vec::new(),
         end_state: if with_end_state { text::write(&plan.end) } else { String::new() },
     }
 }
@@ -133,6 +134,7 @@ pub fn capacity_request(wire: v1::GetCapacityRequest) -> Result<CapacityRequest,
         ));
     }
     Ok(CapacityRequest {
+        vetoes: Default::default(),
         template: Field::read("disk_template", wire.disk_template)?,
         be: Field::read("be_params", wire.be_params)?,
         disk_mib: wire.disk_mib,
@@ -145,6 +147,7 @@ impl From<Capacity> for v1::Capacity {
     fn from(Capacity { size, groups, is_lower_bound, limits, explanation }: Capacity) -> Self {
         let (memory_mib, vcpus) = (size.be.memory_mib(), size.be.vcpus.0.into());
         v1::Capacity {
+            warnings: Vec::new(),
             disk_template: size.template.write(),
             size: Some(v1::Amounts { memory_mib, disk_mib: size.disk_mib, vcpus }),
             count: count(groups.values().sum::<usize>()),

@@ -89,3 +89,20 @@ fn bad_files_and_flags_are_refused_by_name() {
     balance("--max-copied -5").exits(2).says(&["-5"]);
     balance("").exits(0).says(&["Nothing to move"]);
 }
+
+#[test]
+fn p6_the_balancer_and_capacity_leave_out_vetoed_nodes() {
+    let cluster = lopsided();
+    let capacity = || cluster.ok("cluster capacity -t diskless -m 100M");
+    capacity().does_not_say("instance-place.d");
+    let body =
+        "[ $GANETI_INSTANCE_NAME != i1 ] || { echo is frozen >&2; exit 1; }; echo node3 has no licence";
+    cluster.script(1, "instance-place.d", "10-site", body);
+    capacity().says(&["instance-place.d"]);
+    cluster.ok("cluster balance -f").says(&["i1 stays on its nodes", "is frozen"]).does_not_say("node3");
+    assert_eq!(Vec::from_iter(counts(&cluster).into_keys()), ["node1", "node2"]);
+    assert_eq!(cluster.instance("i1").primary, "node1");
+    cluster.script(1, "instance-place.d", "10-site", "cat $GANETI_PLACE_CANDIDATES_PATH");
+    cluster.ok("cluster balance -f").says(&["Nothing to move"]);
+    capacity().says(&["Capacity: 0\n", "instance-place.d on 3 nodes"]);
+}

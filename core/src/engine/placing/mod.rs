@@ -13,6 +13,7 @@
 
 mod allocator;
 mod choice;
+mod query;
 mod retry;
 mod scripts;
 
@@ -20,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::{allocator::AllocatorCall, retry::DENIALS_MAX};
+pub use self::{allocator::AllocatorCall, query::PlaceQuery, retry::DENIALS_MAX};
 use super::{CallId, CallStep, Effect, Engine, Job, JobPhase, Now, Outcome, Stage};
 use crate::{
     hooks::Env,

@@ -9,12 +9,12 @@ use crate::{
         PRE_ATTEMPTS_MAX, Stage,
     },
     hooks::{
-        HookPhase, NodeAnswer, NodeReport, PLACE_DIRECTORY, PLACE_PREFIX, Rules, ScriptResult, fold_pre,
+        Env, HookPhase, NodeAnswer, NodeReport, PLACE_DIRECTORY, PLACE_PREFIX, Rules, ScriptResult, fold_pre,
         limit_output,
     },
     model::{Cluster, Instance},
     names::NodeName,
-    ops::{OpenRoles, PLACE_CANDIDATES, job_env, place_env},
+    ops::{OpenRoles, PLACE_CANDIDATES, PlaceSubject, Prepared, job_env, place_env},
     placement::by_reason,
     text::visible,
 };
@@ -23,7 +23,7 @@ use crate::{
 const REASON_CHARS_MAX: usize = 200;
 
 /// Reads a script's lines of the form `NODE REASON`. Returns an error for output that cannot be trusted to be complete.
-fn read_vetoes(
+pub(super) fn read_vetoes(
     script: &ScriptResult,
     cluster: &Cluster,
     vetoes: &mut BTreeMap<NodeName, String>,
@@ -50,6 +50,29 @@ fn read_vetoes(
     Ok(())
 }
 
+/// Builds the call that runs the directory on the master's node.
+pub(super) fn place_call(
+    id: CallId,
+    master: &NodeName,
+    prepared: &Prepared,
+    env: &Env,
+    candidates: &[NodeName],
+) -> HooksCall {
+    let mut files = prepared.files();
+    files.insert(PLACE_CANDIDATES.to_owned(), candidates.iter().map(|node| format!("{node}\n")).collect());
+    HooksCall {
+        id,
+        node: master.clone(),
+        phase: HookPhase::Pre,
+        prefix: PLACE_PREFIX.to_owned(),
+        env: env.clone(),
+        policy: prepared.policy.of(PLACE_DIRECTORY),
+        probe: false,
+        global: None,
+        files,
+    }
+}
+
 impl Engine {
     pub(super) fn ask_scripts(
         &mut self,
@@ -60,8 +83,12 @@ impl Engine {
         now: Now,
     ) {
         let (job, cluster) = (&self.jobs[&id], self.cluster.as_ref().expect("instances need a cluster"));
-        let env =
-            place_env(job_env(&job.submission.op, Some(cluster), &job.facts()), cluster, instance, roles);
+        let env = place_env(
+            job_env(&job.submission.op, Some(cluster), &job.facts()),
+            cluster,
+            &PlaceSubject::of(cluster, instance),
+            roles,
+        );
         self.job_mut(id).placement_mut().calls += 1;
         self.enter_unplaced(id, PlacingStep::Scripts { env, candidates });
         self.run_scripts(id, now);
@@ -72,24 +99,14 @@ impl Engine {
         let (prepared, Stage::Placing(PlacingStep::Scripts { env, candidates })) = job.work() else {
             unreachable!("job {id} runs its placement scripts at another stage")
         };
-        let mut files = prepared.files();
-        files
-            .insert(PLACE_CANDIDATES.to_owned(), candidates.iter().map(|node| format!("{node}\n")).collect());
-        let call = HooksCall {
-            id: CallId {
-                job: id,
-                step: CallStep::Place,
-                attempt: job.placement.as_ref().map_or(1, |it| it.calls),
-            },
-            node: self.local.clone(),
-            phase: HookPhase::Pre,
-            prefix: PLACE_PREFIX.to_owned(),
-            env: env.clone(),
-            policy: prepared.policy.of(PLACE_DIRECTORY),
-            probe: false,
-            global: None,
-            files,
-        };
+        let attempt = job.placement.as_ref().map_or(1, |it| it.calls);
+        let call = place_call(
+            CallId { job: id, step: CallStep::Place, attempt },
+            &self.local,
+            prepared,
+            env,
+            candidates,
+        );
         self.ask_nodes(id, CallStep::Place, vec![call], now);
     }
 

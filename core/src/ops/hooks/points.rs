@@ -2,11 +2,14 @@
 //! operation, and the hooks of events that are not operations, such as a host activating the master address.
 
 use crate::{
+    disk_template::DiskTemplate,
     hooks::{Env, HookPhase, HooksVersion, PLACE_PREFIX, ROLL_PREFIX},
     master_address::MasterAddress,
     model::{Cluster, Instance},
-    names::NodeName,
+    names::{InstanceName, NodeName, OsName},
     ops::{JobFacts, ObjectKind, Op, OpenRoles, Row},
+    params::BeParams,
+    tags::Tags,
 };
 
 /// The prefix of the directories that every operation runs on the master: `global-pre.d`, `global-post.d`.
@@ -187,20 +190,40 @@ pub fn job_env(op: &Op, cluster: Option<&Cluster>, job: &JobFacts<'_>) -> Env {
     operation_env(op.row(), op.target(), cluster, job)
 }
 
+/// An instance as `instance-place.d` sees it.
+#[derive(Debug, Clone)]
+pub struct PlaceSubject {
+    pub name: InstanceName,
+    pub template: DiskTemplate,
+    pub disk_mib: u64,
+    pub be: BeParams,
+    pub os: OsName,
+    pub tags: Tags,
+}
+
+impl PlaceSubject {
+    pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
+        PlaceSubject {
+            name: instance.name.clone(),
+            template: instance.template,
+            disk_mib: instance.data_disks().iter().map(|disk| disk.size_mib).sum(),
+            be: cluster.be_of(instance),
+            os: instance.os.clone(),
+            tags: instance.tags.clone(),
+        }
+    }
+}
+
 /// Builds the environment of `instance-place.d` from that of the job, without the file variables.
-pub fn place_env(job: Env, cluster: &Cluster, instance: &Instance, roles: OpenRoles) -> Env {
-    let be = cluster.be_of(instance);
+pub fn place_env(job: Env, cluster: &Cluster, instance: &PlaceSubject, roles: OpenRoles) -> Env {
     job.set("HOOKS_PATH", PLACE_PREFIX)
         .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Pre))
         .set("PLACE_ROLES", roles.as_str())
         .set("PLACE_DISK_TEMPLATE", instance.template.as_str())
-        .set(
-            "PLACE_DISK_MIB",
-            instance.data_disks().iter().map(|disk| disk.size_mib).sum::<u64>().to_string(),
-        )
+        .set("PLACE_DISK_MIB", instance.disk_mib.to_string())
         .set("INSTANCE_NAME", instance.name.as_str())
-        .set("INSTANCE_MEMORY", be.memory_mib().to_string())
-        .set("INSTANCE_VCPUS", be.vcpus.0.to_string())
+        .set("INSTANCE_MEMORY", instance.be.memory_mib().to_string())
+        .set("INSTANCE_VCPUS", instance.be.vcpus.0.to_string())
         .set("INSTANCE_OS_TYPE", instance.os.as_str())
         .list("INSTANCE_TAGS", &instance.tags.to_texts())
 }

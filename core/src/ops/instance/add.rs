@@ -146,6 +146,35 @@ fn bare_instance(
 }
 
 impl InstanceAdd {
+    /// Describes an instance without an OS, on any nodes, with one disk if its template has disks.
+    pub fn new(name: InstanceName, template: DiskTemplate, disk_mib: u64) -> Self {
+        InstanceAdd {
+            name,
+            primary: None,
+            secondary: None,
+            template,
+            disks: DiskSettings::from_short_form(template.has_disks().then_some(disk_mib), None),
+            nics: Vec::new(),
+            no_nics: false,
+            os: OsName::parse("none").ok(),
+            hv: ParamChange::default(),
+            be: ParamChange::default(),
+            os_params: ParamChange::default(),
+            force_variant: false,
+            ignore_ipolicy: false,
+            no_install: false,
+            no_start: false,
+            no_wait_for_sync: false,
+            tags: Tags::default(),
+            source: None,
+            cloud_init: Default::default(),
+            os_params_private: Default::default(),
+            os_params_secret: Default::default(),
+            placement: Default::default(),
+            pool: None,
+        }
+    }
+
     /// Whether disk 0 is an existing volume, so that nothing is installed.
     pub fn adopts_first_disk(&self) -> bool {
         self.disks.first().is_some_and(|disk| disk.volume.adopt.is_some())

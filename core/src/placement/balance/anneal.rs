@@ -68,7 +68,7 @@ pub(super) struct Annealer<'a> {
     random: Random,
 }
 
-fn is_movable(model: &Model, Entry { guest, at, .. }: &Entry, group: usize) -> bool {
+pub(super) fn is_movable(model: &Model, Entry { guest, at, .. }: &Entry, group: usize) -> bool {
     let nodes = &model.layout().nodes;
     let is_here = at.nodes().all(|node| nodes[node].group == group && nodes[node].obstacle.is_none());
     let is_drained = nodes[at.primary].state == NodeState::Drained;
@@ -197,6 +197,14 @@ impl<'a> Annealer<'a> {
 /// only passes through must have room now.
 #[inline]
 fn is_reachable(usage: &Usage, entry: &Entry, to: Assignment) -> bool {
+    let mut from = entry.at;
+    while entry.vetoes.is_some() && from != to {
+        let next = route::next(from, to);
+        if entry.is_vetoed(from, next) {
+            return false;
+        }
+        from = next;
+    }
     let change = Change {
         before: Some((&entry.demand, entry.at)),
         demand: &entry.demand,

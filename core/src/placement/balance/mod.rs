@@ -102,6 +102,14 @@ pub fn balance(start: &Model, options: &BalanceOptions) -> Result<BalancePlan, S
     })
 }
 
+/// Lists the instances that a plan with these options could move.
+pub fn movable(model: &Model, options: &BalanceOptions) -> Vec<String> {
+    let groups = model.layout().groups_named(options.group.as_deref()).unwrap_or_default();
+    let entries =
+        model.entries.iter().filter(|it| groups.iter().any(|group| anneal::is_movable(model, it, *group)));
+    entries.map(|it| it.guest.name.clone()).collect()
+}
+
 /// One search in one group.
 struct Search<'a> {
     start: &'a Model,

@@ -164,7 +164,7 @@ impl Walk {
             is_live: entry.guest.power == Power::Up,
         };
         usage.remove(&entry.demand, entry.at);
-        let is_allowed = usage.allows(&change, to, Severity::None);
+        let is_allowed = !entry.is_vetoed(entry.at, to) && usage.allows(&change, to, Severity::None);
         usage.add(&entry.demand, to);
         entry.at = to;
         if !is_allowed {

@@ -96,3 +96,28 @@ fn a_stopped_instance_sends_no_memory() {
     };
     assert_eq!([copied(&running), copied(&stopped)], [200, 0]);
 }
+
+#[test]
+fn no_step_of_a_plan_leads_to_a_vetoed_node() {
+    let (mut start, options) = (random_model(0), BalanceOptions::default());
+    let first = balance(&start, &options)
+        .unwrap()
+        .moves
+        .into_iter()
+        .find(|it| it.from.primary != it.to.primary)
+        .unwrap();
+    let node = &first.to.primary;
+    let vetoed = [crate::names::NodeName::parse(node).unwrap()];
+    for name in crate::placement::movable(&start, &options) {
+        start.veto(&name, &vetoed, &vetoed);
+    }
+    assert!(start.is_vetoed(&first));
+    let plan = balance(&start, &options).unwrap();
+    assert!(!plan.moves.is_empty());
+    for step in &plan.moves {
+        let had = step.from.primary == *node || step.from.secondary.as_ref() == Some(node);
+        assert!(step.to.primary != *node || step.from.primary == *node, "{step:?}");
+        assert!(step.to.secondary.as_ref() != Some(node) || had, "{step:?}");
+    }
+    replay(&start, &plan);
+}

@@ -45,7 +45,7 @@ pub(super) async fn check(handle: &ClusterHandle, subject: &Subject<'_>) -> Resu
             plan.steps.iter().map(|it| &it.call).chain(plan.cleanups.iter().map(|(call, _)| call));
         plan.steps.is_empty() || calls.any(settles)
     };
-    if subject.plan().is_some_and(is_safe) {
+    if subject.plan().map_or(is_left, is_safe) {
         return Ok(());
     }
     let why = stray_guests::refusal(&node);

@@ -78,6 +78,10 @@ fn preview(visit: &PageRequest, Plan { id, moves }: &Plan) -> Markup {
             }
             (table(["Instance", "Action", "From", "To", "To copy", "Stage"], steps.iter().map(row)))
         }
+        @if !moves.warnings.is_empty() {
+            h2 { "Placement scripts" }
+            ul .findings { @for warning in &moves.warnings { li { (message(warning)) } } }
+        }
         @if !moves.remaining.is_empty() {
             h2 { "Violations that remain" }
             ul .findings { @for violation in &moves.remaining { li { (message(violation)) } } }
