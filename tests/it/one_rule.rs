@@ -36,6 +36,23 @@ fn the_jobs_of_an_evacuation_get_the_checks_of_submitted_ones() {
 }
 
 #[test]
+fn a_child_job_is_admitted_when_its_turn_comes() {
+    let cluster = Cluster::up(2);
+    cluster.os(2, "debian", "true");
+    let file = cluster.dir().join("batch.json");
+    let batch = r#"[{"instance_name": "b1", "disk_template": "file", "disks": [{"size": 1}],
+        "os_type": "debian", "pnode": "node2"}]"#;
+    fs::write(&file, batch).unwrap();
+    cluster.ok("cluster queue pause");
+    let parent = cluster.submit(&format!("instance batch-create {}", file.display()));
+    fs::remove_dir_all(cluster.os_dir(2, "debian")).unwrap();
+    cluster.ok("cluster queue resume");
+    let child = cluster.job_end(cluster.job_end(parent).id + 1);
+    let info = cluster.ok(&format!("job info {}", child.id));
+    info.says(&["refused", "node2 has no OS definition debian"]).does_not_say("create disk");
+}
+
+#[test]
 fn copyfile_reads_all_files_before_it_copies_one() {
     let cluster = Cluster::up(1);
     let file = cluster.dir().join("motd");

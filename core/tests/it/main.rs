@@ -1,5 +1,6 @@
 //! The generic laws: every operation's examples, driven through the engine over a model of the nodes.
 
+mod admission;
 mod cancel;
 mod copy_check;
 mod drive;

@@ -8,6 +8,7 @@ mod depend;
 mod filters;
 mod kill;
 mod many;
+mod request_ids;
 mod state;
 pub(crate) mod workflows;
 

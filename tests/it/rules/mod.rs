@@ -7,6 +7,7 @@ mod deferral;
 mod denials;
 mod environment;
 mod graded;
+mod guards;
 mod many_nodes;
 mod office;
 mod operation_file;
