@@ -257,6 +257,9 @@ pub struct SubmitContext {
     /// The nodes that placement must not choose, such as those without the OS definition, with the reasons.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unfit_nodes: BTreeMap<NodeName, String>,
+    /// Without effect. Jobs of 0.2.0 have it, and a record with an unknown field is refused.
+    #[serde(default, rename = "has_place_hooks", skip_serializing_if = "Option::is_none")]
+    pub retired_place_flag: Option<bool>,
     /// The sizes of the volumes that the operation adopts, in MiB.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub adopted_mib: BTreeMap<VolumeId, u64>,

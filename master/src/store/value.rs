@@ -38,9 +38,24 @@ pub fn decode<T: Serialize + DeserializeOwned>(key: &str, text: &str) -> Result<
 
 #[cfg(test)]
 mod tests {
-    use muster_core::{model::Instance, ops::examples};
+    use muster_core::{
+        engine::Submission,
+        model::Instance,
+        ops::{InstanceMultiAlloc, Operation, examples},
+    };
 
     use super::*;
+
+    #[test]
+    fn a_job_of_0_2_0_keeps_the_findings_that_are_no_longer_used() {
+        let batch = InstanceMultiAlloc::examples().remove(0).2;
+        let text = encode(&Submission::example(1, batch.into()));
+        let mut record: serde_json::Value = serde_json::from_str(&text).unwrap();
+        record["data"]["context"]["has_place_hooks"] = true.into();
+        record["data"]["op"]["found"] = serde_json::json!([{ "has_place_hooks": true, "adopted_mib": {} }]);
+        let read: Submission = decode("job/1", &record.to_string()).unwrap();
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&encode(&read)).unwrap(), record);
+    }
 
     #[test]
     fn a_value_carries_its_version() {

@@ -19,6 +19,9 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceMultiAlloc {
     pub instances: Vec<InstanceAdd>,
+    /// Without effect. Jobs of 0.2.0 have it, and a record with an unknown field is refused.
+    #[serde(default, rename = "found", skip_serializing_if = "Option::is_none")]
+    retired_findings: Option<serde_json::Value>,
 }
 
 impl InstanceMultiAlloc {
@@ -26,7 +29,7 @@ impl InstanceMultiAlloc {
     pub const INSTANCES_MAX: usize = 100;
 
     pub fn new(instances: Vec<InstanceAdd>) -> Self {
-        InstanceMultiAlloc { instances }
+        InstanceMultiAlloc { instances, retired_findings: None }
     }
 }
 
@@ -52,6 +55,7 @@ impl Operation for InstanceMultiAlloc {
     }
 
     fn redact(&mut self) {
+        self.retired_findings = None;
         self.instances.iter_mut().for_each(Operation::redact);
     }
 
