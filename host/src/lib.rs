@@ -58,5 +58,5 @@ pub use self::{
     unexecutable::{check_interpreter, env_program, reason as why_not_executable},
     user_file::{CONFIG_BYTES_MAX, Line, PEM_BYTES_MAX, UserFile, UserFileError},
     version::{VERSION, is_older_release},
-    versioned::{FormatError, JsonFormat, MEMBER_FILE, NODE_FILE, NewerFormat, decode_whole},
+    versioned::{FormatError, JsonFormat, MEMBER_FILE, NODE_FILE, NewerFormat, check_whole},
 };

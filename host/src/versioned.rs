@@ -125,15 +125,20 @@ impl JsonFormat {
 }
 
 /// Decodes a value, and refuses it if encoding the result would leave out one of its fields, at any depth.
-pub fn decode_whole<T: Serialize + DeserializeOwned>(
+fn decode_whole<T: Serialize + DeserializeOwned>(
     what: impl Display,
     value: &Value,
 ) -> Result<T, FormatError> {
     let decoded = T::deserialize(value).map_err(damaged(&what))?;
     let kept = serde_json::to_value(&decoded).map_err(damaged(&what))?;
-    match dropped_field(value, &kept) {
+    check_whole(what, value, &kept).map(|()| decoded)
+}
+
+/// Refuses data that has lost a field in being decoded and encoded again.
+pub fn check_whole(what: impl Display, read: &Value, kept: &Value) -> Result<(), FormatError> {
+    match dropped_field(read, kept) {
         Some(field) => Err(FormatError::UnknownField { what: what.to_string(), field }),
-        None => Ok(decoded),
+        None => Ok(()),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Record values: JSON text with its own version, so that each record identifies its format.
 
-use muster_host::{JsonFormat, decode_whole};
+use muster_host::{JsonFormat, check_whole};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The version that is written.
@@ -23,17 +23,20 @@ pub fn encode<T: Serialize>(data: &T) -> String {
 
 /// Decodes a value, and refuses one of a newer version or with a field that `T` lacks. The key is for the error.
 pub fn decode<T: Serialize + DeserializeOwned>(key: &str, text: &str) -> Result<T, ValueError> {
-    // Nearly every record is exactly what this program would write, which proves both, and costs least.
-    if let Ok(Record { data, .. }) = serde_json::from_str::<Record<T>>(text)
-        && encode(&data) == text
-    {
-        return Ok(data);
-    }
+    // `T` only ever meets text: each further deserializer would compile the code of all records again.
+    let read = serde_json::from_str::<Record<T>>(text).map(|record| (encode(&record.data), record.data));
+    let read = match read {
+        // Nearly every record is exactly what this program would write, which proves both, and costs least.
+        Ok((kept, data)) if kept == text => return Ok(data),
+        other => other,
+    };
     let what = format!("record {key}");
     JsonFormat { version: VALUE_VERSION }.check(&what, text.as_bytes())?;
-    let value =
-        serde_json::from_str(text).map_err(|source| ValueError::Damaged { what: what.clone(), source })?;
-    Ok(decode_whole::<Record<T>>(what, &value)?.data)
+    let damaged = |source| ValueError::Damaged { what: what.clone(), source };
+    let (kept, data) = read.map_err(damaged)?;
+    let fields = |text: &str| serde_json::from_str(text).map_err(damaged);
+    check_whole(&what, &fields(text)?, &fields(&kept)?)?;
+    Ok(data)
 }
 
 #[cfg(test)]
