@@ -8,12 +8,11 @@
 //! |---|---|
 //! | `submit`, `follow_up` | creation of jobs, for clients and for other jobs' commits |
 //! | `queue` | draining, pausing and archiving |
-//! | `admission` | the prediction of whether a job would be refused or held |
+//! | `queue_rules` | the prediction of whether a job would be refused or held |
 //! | [`view`], [`hook_progress`] | the committed state and the hook progress that clients read |
 //! | `job_log`, `metrics` | job log lines, the files in `last/`, and counters |
 //! | [`failpoint`] | crash injection for tests |
 
-mod admission;
 pub mod failpoint;
 mod follow_up;
 pub mod hook_progress;
@@ -21,12 +20,13 @@ mod job_filters;
 pub(crate) mod job_log;
 pub(crate) mod metrics;
 mod queue;
+mod queue_rules;
 mod submit;
 pub mod view;
 
-pub use admission::Admission;
 pub use job_filters::{FilterChange, FilterRefusal, FiltersReply};
 pub use queue::{ArchiveWhich, Archived, QueueChange, QueueFacts, QueueState};
+pub use queue_rules::QueueRules;
 pub use submit::{Request, SubmitRefusal};
 
 use std::{
@@ -133,7 +133,7 @@ pub struct Released {
     pub effects: Vec<Effect>,
     /// Jobs that are in the archive now.
     pub archived: Vec<u64>,
-    pub admission: Admission,
+    pub queue_rules: QueueRules,
     replies: Vec<Box<dyn FnOnce() + Send>>,
 }
 
@@ -287,7 +287,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         }
         released.backlog = (!backlog.is_empty()).then(|| self.engine.backlog().clone());
         released.jobs = jobs;
-        released.admission = Admission {
+        released.queue_rules = QueueRules {
             cluster: None,
             queue: self.queue,
             filters: self.engine.job_filters().clone(),

@@ -19,7 +19,7 @@ use tokio::sync::{broadcast, watch};
 use uuid::Uuid;
 
 use super::{
-    Admission,
+    QueueRules,
     hook_progress::{HookProgress, HookUpdate},
 };
 
@@ -92,7 +92,7 @@ pub struct View {
     cluster: RwLock<Option<Arc<Cluster>>>,
     jobs: RwLock<Jobs>,
     backlog: RwLock<Backlog>,
-    admission: RwLock<Admission>,
+    queue_rules: RwLock<QueueRules>,
     changes: Changes,
 }
 
@@ -176,13 +176,13 @@ impl View {
         alive.with_backlog(lock_read(&self.backlog).jobs_of(node))
     }
 
-    pub fn admission(&self) -> Admission {
-        Admission { cluster: self.cluster(), ..lock_read(&self.admission).clone() }
+    pub fn queue_rules(&self) -> QueueRules {
+        QueueRules { cluster: self.cluster(), ..lock_read(&self.queue_rules).clone() }
     }
 
     /// Shows the queue's settings and filters as they were just made durable.
-    pub fn publish_admission(&self, admission: Admission) {
-        *lock_write(&self.admission) = admission;
+    pub fn publish_queue_rules(&self, queue_rules: QueueRules) {
+        *lock_write(&self.queue_rules) = queue_rules;
     }
 
     pub fn backlog(&self) -> Backlog {

@@ -113,7 +113,7 @@ fn release(mut released: Released, master: &Arc<Master>, runtime: &Handle, effec
     publish(&master.term.handle.view, &master.job_log, std::mem::take(&mut released.jobs));
     master.term.handle.view.finish_jobs(std::mem::take(&mut released.finished));
     master.term.handle.view.forget_jobs(&released.archived);
-    master.term.handle.view.publish_admission(released.admission.clone());
+    master.term.handle.view.publish_queue_rules(released.queue_rules.clone());
     released.reply();
     for effect in std::mem::take(&mut released.effects) {
         effects.perform(effect);

@@ -68,7 +68,7 @@ pub(super) async fn explain(
     let prefix = row.prefix_in(version);
     let pending = master.term.pending(&op);
     let node_facts = master.term.facts_for(&op);
-    let undone = handle.view.admission().undone;
+    let undone = handle.view.queue_rules().undone;
     let repair = repair(handle, &op);
     let question = ExplainRequest {
         op: &op,

@@ -26,7 +26,7 @@ impl<'a> Subject<'a> {
             repair: repair(&term.handle, op),
             ..SubmitContext::default()
         };
-        let (local, undone) = (term.handle.nodes.local(), term.handle.view.admission().undone);
+        let (local, undone) = (term.handle.nodes.local(), term.handle.view.queue_rules().undone);
         let given = CheckInput { cluster, context, local: local.name(), undone: &undone, hosts: Some(hosts) };
         Subject { cluster, op, preview: Preview::of(op, given) }
     }

@@ -51,11 +51,11 @@ fn unfinished(handle: &ClusterHandle) -> BTreeMap<Key, (u64, bool)> {
         .into_iter()
         .map(|view| view.job)
         .filter(|job| !job.is_unlocked() && !job.submission.dry_run);
-    let admission = handle.view.admission();
+    let queue_rules = handle.view.queue_rules();
     let cluster = handle.view.cluster();
     let entry = |job: Arc<Job>| {
         let Op::BackupExport(op) = &job.submission.op else { return None };
-        let is_held = admission.is_held(&job);
+        let is_held = queue_rules.is_held(&job);
         if is_held && !job.submission.is_automatic() {
             return None;
         }
@@ -93,11 +93,11 @@ impl Scheduler {
         });
         let paused = watcher.paused_for().map(|_| "the watcher is paused".to_owned());
         let busy = BusyInstances::observe(&handle.view, |job| job.stage().is_some());
-        let admission = handle.view.admission();
+        let queue_rules = handle.view.queue_rules();
         let queue_obstacle = |entry: &Entry<'_>| {
             let request = request(cluster, entry);
             let holder = busy.conflict(&request.op.locks());
-            admission
+            queue_rules
                 .obstacle(request)
                 .or_else(|| holder.map(|job| format!("job {job} locks the instance or its backups")))
         };

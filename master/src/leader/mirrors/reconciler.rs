@@ -252,17 +252,17 @@ fn without_busy(handle: &ClusterHandle, mut needs: Vec<Need>) -> Vec<Need> {
 fn obstructions(handle: &ClusterHandle) -> impl Fn(&Need) -> bool + Send {
     let is_sync = |op: &Op| matches!(op, Op::MirrorsSync(_));
     let busy = LazyCell::new(move || {
-        let admission = handle.view.admission();
+        let queue_rules = handle.view.queue_rules();
         // A sync job that makes progress keeps its turn.
         BusyInstances::observe(&handle.view, |job| {
-            occupies(job, is_sync) && (!is_sync(&job.submission.op) || admission.is_held(job))
+            occupies(job, is_sync) && (!is_sync(&job.submission.op) || queue_rules.is_held(job))
         })
     });
     move |need| {
         (need.is_sync() && busy.contains(&need.name))
             || need
                 .op()
-                .is_some_and(|(op, reason)| handle.view.admission().obstacle(urgent(op, reason)).is_some())
+                .is_some_and(|(op, reason)| handle.view.queue_rules().obstacle(urgent(op, reason)).is_some())
     }
 }
 

@@ -16,7 +16,7 @@ use muster_core::{
 
 use super::silence::{REBOOT_WAIT, Silences};
 use crate::{
-    driver::Admission,
+    driver::QueueRules,
     leader::reconcile::{Backoff, Schedule, occupies, urgent},
 };
 
@@ -37,7 +37,7 @@ pub struct Situation<'a> {
     pub running_on: &'a dyn Fn(&Instance) -> Option<NodeName>,
     /// Whether the master has failed to reach a node.
     pub is_unreachable: &'a dyn Fn(&NodeName) -> bool,
-    pub admission: &'a Admission,
+    pub queue_rules: &'a QueueRules,
     /// The reason why nothing new may start.
     pub hold: Option<&'a str>,
     pub now: Instant,
@@ -94,7 +94,7 @@ impl Planner {
         let recoveries = given
             .jobs
             .iter()
-            .filter(|job| job.submission.op.is_recovery() && !given.admission.is_held(job))
+            .filter(|job| job.submission.op.is_recovery() && !given.queue_rules.is_held(job))
             .count();
         let mut pass = Pass { given, planner: self, actions, waits, needed, recoveries };
         for node in cluster.nodes.values() {
@@ -284,7 +284,7 @@ impl<'a> Pass<'a> {
                 cluster.instances.get(&op.instance).is_some_and(|other| other.primary == instance.primary)
             };
             let active =
-                jobs.iter().filter(|job| occupies(job, |_| true) && !self.given.admission.is_held(job));
+                jobs.iter().filter(|job| occupies(job, |_| true) && !self.given.queue_rules.is_held(job));
             let running = active.map(|job| &job.submission.op).chain(new).filter(is_neighbour).count();
             let wait = self.hold().or_else(|| {
                 (running >= REBUILDS_PER_NODE_MAX).then(|| "other instances go first".to_owned())
@@ -313,7 +313,7 @@ impl<'a> Pass<'a> {
         }
         let locks = job.submission.locks();
         let mut holders = self.given.jobs.iter().filter(|it| it.stage().is_some());
-        match (self.given.admission.pause(), holders.find(|it| it.submission.locks().conflicts(&locks))) {
+        match (self.given.queue_rules.pause(), holders.find(|it| it.submission.locks().conflicts(&locks))) {
             (Some(pause), _) => format!("{state}: {pause}"),
             (None, Some(holder)) => format!("{state} for job {}", holder.id()),
             (None, None) => state,
@@ -331,7 +331,7 @@ impl<'a> Pass<'a> {
             .filter(|it| occupies(it, |_| true))
             .find(|it| it.submission.op.row().op_id == own.0 && task(&it.submission.op) == own);
         self.needed.insert(own);
-        let wait = wait.or_else(|| self.given.admission.obstacle(urgent(op.clone(), reason.clone())));
+        let wait = wait.or_else(|| self.given.queue_rules.obstacle(urgent(op.clone(), reason.clone())));
         let state = match (existing, wait) {
             (Some(job), _) => self.progress(job),
             (None, Some(wait)) => wait,

@@ -16,7 +16,7 @@ use super::{
     state::Recovery,
 };
 use crate::{
-    driver::Admission,
+    driver::QueueRules,
     leader::{cluster_handle::ClusterHandle, reconcile::urgent, watcher::Watcher},
 };
 
@@ -24,7 +24,7 @@ use crate::{
 pub(crate) struct Readiness<'a> {
     cluster: &'a Cluster,
     hold: Option<String>,
-    admission: Admission,
+    queue_rules: QueueRules,
     /// Blocked jobs that a recovery does not interrupt.
     blocked: Vec<Arc<Job>>,
     waits: Arc<Waits>,
@@ -37,11 +37,11 @@ impl<'a> Readiness<'a> {
         handle: &ClusterHandle,
         cluster: &'a Cluster,
     ) -> Self {
-        let admission = handle.view.admission();
-        let hold = recovery.hold(watcher, handle).or_else(|| admission.pause());
+        let queue_rules = handle.view.queue_rules();
+        let hold = recovery.hold(watcher, handle).or_else(|| queue_rules.pause());
         let jobs = handle.view.jobs().into_iter().map(|view| view.job);
         let blocked = jobs.filter(|job| job.is_blocked() && !job.yields_to_recovery()).collect();
-        Readiness { cluster, hold, admission, blocked, waits: recovery.waits() }
+        Readiness { cluster, hold, queue_rules, blocked, waits: recovery.waits() }
     }
 
     /// Describes the recovery of an instance that wants it.
@@ -78,7 +78,7 @@ impl<'a> Readiness<'a> {
                 Some(job) => {
                     Some(format!("job {job} is blocked, and keeps its locks until `gnt-job repair {job}`"))
                 }
-                None => self.admission.obstacle(urgent(op, reason)),
+                None => self.queue_rules.obstacle(urgent(op, reason)),
             }
         })
     }

@@ -159,7 +159,7 @@ impl Reconciler {
             error_of: &|job| outcome(view, job)?.err(),
             running_on: &|instance| running.get(&instance.uuid).cloned(),
             is_unreachable: &|node| self.handle.nodes.not_reached(node).is_some(),
-            admission: &view.admission(),
+            queue_rules: &view.queue_rules(),
             hold: hold.as_deref(),
             now,
             wall_ms: wall_clock_ms(),

@@ -211,11 +211,11 @@ impl Reconciler {
 
     /// Counts the unfinished restart jobs on each node, including those that an earlier master submitted.
     fn starting(&self, cluster: &Cluster) -> BTreeMap<NodeName, usize> {
-        let (mut counts, admission) = (BTreeMap::new(), self.handle.view.admission());
+        let (mut counts, queue_rules) = (BTreeMap::new(), self.handle.view.queue_rules());
         for view in self.handle.view.jobs().iter().filter(|view| !view.job.is_unlocked()) {
             if let Op::InstanceStart(InstanceStart { instance, restart_generation: Some(_), .. }) =
                 &view.job.submission.op
-                && !admission.is_held(&view.job)
+                && !queue_rules.is_held(&view.job)
                 && let Some(instance) = cluster.instances.get(instance)
             {
                 *counts.entry(instance.primary.clone()).or_default() += 1;
@@ -232,9 +232,9 @@ impl Reconciler {
     }
 
     fn obstacle(&self, name: &InstanceName, guest: &DownGuest) -> Option<String> {
-        let admission = self.handle.view.admission();
+        let queue_rules = self.handle.view.queue_rules();
         let mut requests = [restart_request(name, guest)].into_iter().chain(settle_request(name, guest));
-        requests.find_map(|request| admission.obstacle(request))
+        requests.find_map(|request| queue_rules.obstacle(request))
     }
 
     fn decide<'a>(&self, snapshot: &'a Snapshot) -> Verdicts<'a> {

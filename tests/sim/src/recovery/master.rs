@@ -381,7 +381,7 @@ impl World {
             error_of: &|job| self.errors.get(&job).cloned(),
             running_on: &|_| None,
             is_unreachable: &|_| false,
-            admission: &Default::default(),
+            queue_rules: &Default::default(),
             hold: self.hold,
             now,
             wall_ms,

@@ -14,7 +14,7 @@ use super::{QueueState, Request, SubmitRefusal};
 
 /// The rules for new jobs, as of the driver's last flush.
 #[derive(Debug, Clone, Default)]
-pub struct Admission {
+pub struct QueueRules {
     pub(super) queue: QueueState,
     pub(super) filters: Arc<[JobFilter]>,
     /// The failed undos that no job has repaired yet. Plans take them into account.
@@ -24,7 +24,7 @@ pub struct Admission {
     pub(super) cluster: Option<Arc<Cluster>>,
 }
 
-impl Admission {
+impl QueueRules {
     /// Returns why a request would be refused or held until an operator acts, with the remedy.
     pub(crate) fn obstacle(&self, request: Request) -> Option<String> {
         if self.queue.drained {
