@@ -116,7 +116,7 @@ fn run(arguments: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let hook_source = follow_reloads(&runtime, config.clone(), log)?;
-    let left = runtime.block_on(muster_master::daemon::serve::run(config, hook_source, socket, failpoints));
+    let left = muster_master::daemon::serve::run(&runtime, config, hook_source, socket, failpoints);
     // What still runs was the master's, or waits for it.
     runtime.shutdown_timeout(SHUTDOWN_LIMIT);
     match left? {

@@ -52,7 +52,19 @@ const ELECTION_LIMIT: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// When it can't begin to serve, or can't go on.
-pub async fn run(
+pub fn run(
+    runtime: &tokio::runtime::Runtime,
+    config: Config,
+    hook_source: watch::Receiver<HookSource>,
+    left: Option<UnixListener>,
+    failpoints: Failpoints,
+) -> Result<Option<LocalSocket>, StartError> {
+    // A future is compiled in the crate that polls it. If `main` did, an optimised build would compile most
+    // of the daemon there, on one core and after everything else.
+    runtime.block_on(run_daemon(config, hook_source, left, failpoints))
+}
+
+async fn run_daemon(
     config: Config,
     hook_source: watch::Receiver<HookSource>,
     left: Option<UnixListener>,

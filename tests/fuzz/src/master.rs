@@ -55,12 +55,13 @@ impl Master {
         command(&layout, "muster-devcluster", "kill master");
         thread::spawn(|| {
             let runtime = Runtime::new().expect("threads can be made");
-            let ended = runtime.block_on(serve::run(
+            let ended = serve::run(
+                &runtime,
                 config,
                 tokio::sync::watch::Sender::default().subscribe(),
                 None,
                 Failpoints::default(),
-            ));
+            );
             panic!("the master has ended: {:?}", ended.err());
         });
         let serves = || rpc::serves(&layout.master_socket(1), ANSWER_LIMIT);
