@@ -2,13 +2,17 @@
 //!
 //! Operations are grouped by object, as `<noun>/<verb>.rs`. They share `lookup` (objects by name), `addresses` (address
 //! checks), `guest` (parameter and policy checks), `plan`, `plan_parts` and `volumes` (steps and edits) and `hooks` (hook nodes and
-//! variables). `placing` finds the nodes that an operation leaves open. `prepare` checks and plans an operation for the engine.
+//! variables). `placing` finds the nodes that an operation leaves open. `prepare` checks and plans an operation for the engine,
+//! and `needs` does so for admission.
 //!
 //! # Adding an operation
 //!
 //! Do the first three steps. The compiler or the named test then fails until each of the others is done.
 //!
-//! 1. In `core/src/ops/<noun>/<verb>.rs`, implement [`Operation`]: its [`Row`], locks, check, plan, hooks and examples.
+//! 1. In `core/src/ops/<noun>/<verb>.rs`, implement [`Operation`]: its [`Row`], locks, check, plan, hooks,
+//!    redaction and examples. Override `placement` if it puts more on a node, `inquiry`, `os_use` or `adopted`
+//!    if it needs more from nodes than its plan shows, and `properties` if any of [`Properties`] applies.
+//!    Admission, the guards and the engine follow from these: add nothing to the master.
 //! 2. Add the `mod` line to `core/src/ops/<noun>/mod.rs`.
 //! 3. List it in `operations!` below. The property tests (laws) then run on its examples.
 //! 4. List its fields in the table in `proto/src/convert/operation.rs` (compiler).

@@ -34,3 +34,18 @@ fn every_operation_is_one_file_and_one_message() {
     let messages: BTreeSet<String> = wire.into_iter().map(|(message, _)| message).collect();
     assert_eq!(operations, messages, "operations of core/src/ops on the left, messages on the right");
 }
+
+/// What remains are places that serve a single operation, such as a reconciler that looks for its own jobs.
+#[test]
+fn the_master_and_the_engine_ask_operations_instead_of_naming_them() {
+    let (names, sources) =
+        (Vec::from_iter(on_the_wire().into_iter().map(|(name, _)| format!("Op::{name}("))), sources("rs"));
+    for (directory, allowed) in
+        [("master/src/leader/admission/", 0), ("master/src/", 17), ("core/src/engine/", 5)]
+    {
+        let lines =
+            sources.iter().filter(|it| it.path.starts_with(directory)).flat_map(|it| it.product_lines());
+        let found = Vec::from_iter(lines.filter(|(_, line)| names.iter().any(|name| line.contains(name))));
+        assert_eq!(found.len(), allowed, "{directory}: use `Properties`, or lower the number: {found:#?}");
+    }
+}
