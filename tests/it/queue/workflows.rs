@@ -2,9 +2,13 @@
 
 use std::{fs, path::PathBuf};
 
+use muster_proto::v1::JobStatus;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, wait_for};
+use crate::{
+    cluster::{Cluster, wait_for},
+    web::{job_of, send, serve},
+};
 
 /// A global pre hook that holds some operations.
 pub(crate) struct Gate(PathBuf);
@@ -55,4 +59,33 @@ fn a_nodes_failover_reports_its_children_and_outlives_its_client() {
 
     let child = cluster.submit("node failover -f node1");
     assert_eq!(cluster.job_end(child).summary, "INSTANCE_FAILOVER(b)");
+}
+
+#[test]
+fn a_reinstallation_is_canceled_by_its_id_and_outlives_the_web_server() {
+    let cluster = Cluster::up(1);
+    cluster.os(1, "noop", "exit 0");
+    cluster.ok("instance add -t file -s 16M -n node1 -o noop web1");
+    let (web, serial) = (serve(&cluster, ""), cluster.info().serial);
+    let gate = Gate::close(&cluster, "OP_INSTANCE_SHUTDOWN");
+    let reinstall = || send(&web, "POST", "/2/instances/web1/reinstall", &Value::Null);
+    let answer = reinstall();
+    let parent: u64 = answer.1.parse().unwrap();
+    wait_for("the children", || !cluster.job(parent).child_jobs.is_empty());
+    let check = cluster.job_end(cluster.job(parent).child_jobs[0]).id;
+    wait_for("the refusal", || {
+        cluster.gnt(&format!("job archive {check}")).exits(1).stderr.contains("part of")
+    });
+    assert_eq!(send(&web, "DELETE", &format!("/2/jobs/{parent}"), &Value::Null).0, 200);
+    assert_eq!(job_of(&cluster, &answer).status(), JobStatus::Canceled);
+    assert_eq!(cluster.info().serial, serial);
+
+    let answer = reinstall();
+    drop(web);
+    gate.open();
+    let parent = job_of(&cluster, &answer);
+    assert_eq!(parent.status(), JobStatus::Success);
+    let committed = Vec::from_iter(parent.child_jobs.iter().map(|id| cluster.job(*id).committed));
+    assert_eq!(committed, [false, false, true, true, true]);
+    assert!(cluster.instance("web1").admin_up);
 }

@@ -59,7 +59,10 @@ fn a_refused_reinstallation_changes_nothing() {
         .filter(|job| !job.dry_run && job.error.is_none())
         .map(|job| job.op_id)
         .collect();
-    assert_eq!(real, ["OP_INSTANCE_SHUTDOWN", "OP_INSTANCE_REINSTALL", "OP_INSTANCE_START"]);
+    assert_eq!(
+        real,
+        ["OP_INSTANCE_REBUILD", "OP_INSTANCE_SHUTDOWN", "OP_INSTANCE_REINSTALL", "OP_INSTANCE_START"]
+    );
 }
 
 #[test]
@@ -93,7 +96,8 @@ fn a_denial_has_its_node_script_and_output_in_every_interface() {
     cluster.ok("instance add -t file -s 16M -n node2 -o noop web1");
     cluster.script(2, "instance-shutdown-pre.d", "10-freeze", "echo change freeze; echo ask ops >&2; exit 1");
     let (web, parts) = (serve(&cluster, ""), ["node2", "10-freeze", "change freeze", "ask ops"]);
-    for (method, verb) in [("PUT", "shutdown"), ("PUT", "shutdown?dry-run=1")] {
+    // The second is denied in a child job.
+    for (method, verb) in [("PUT", "shutdown"), ("POST", "reinstall")] {
         let id = job_of(&cluster, &send(&web, method, &format!("/2/instances/web1/{verb}"), &Value::Null)).id;
         let job = get(&web, &format!("/2/jobs/{id}"), &Value::Null);
         assert_eq!(job["opresult"][0][0], "OpExecError");

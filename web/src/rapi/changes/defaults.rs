@@ -103,5 +103,5 @@ pub(super) async fn modify(ask: &ApiRequest, params: &mut Params) -> Result<Chan
         let change = ClusterModify { defaults: Some(defaults), ..ClusterModify::default() };
         jobs.insert(0, Operation::ClusterModify(change));
     }
-    Ok(if jobs.is_empty() { Change::None } else { Change::Sequence { checks: Vec::new(), jobs } })
+    Ok(if jobs.is_empty() { Change::None } else { Change::Sequence(jobs) })
 }

@@ -2,13 +2,14 @@
 
 use muster_client::request::SHUTDOWN_TIMEOUT_S;
 use muster_core::{
-    ops::SHUTDOWN_TIMEOUT_S_MAX,
+    ops::{InstanceRebuild, SHUTDOWN_TIMEOUT_S_MAX},
     params::{BeParams, HvParams, OsParams, PrivateOsParams},
 };
 use muster_proto::v1::{
     InstanceFailover, InstanceMigrate, InstanceReboot, InstanceReinstall, InstanceRemove, InstanceRename,
     InstanceShutdown, InstanceStart, operation::Operation,
 };
+use tonic::Status;
 
 use super::{Change, JobOptions, placement, settings};
 use crate::{
@@ -141,7 +142,7 @@ pub(super) fn failover(name: &str, params: &mut Params) -> Result<Operation, Ref
     }))
 }
 
-/// Plans a shutdown if the instance is up, the reinstallation, and a start.
+/// Parses a reinstallation. It is a workflow unless the instance is down and stays down.
 pub(super) async fn reinstall(
     ask: &ApiRequest,
     name: &str,
@@ -161,29 +162,20 @@ pub(super) async fn reinstall(
         (start, no_start) => start.unwrap_or(no_start != Some(true)),
     };
     let may_be_up = options.has_dependencies() || instances::one(ask, name).await?.admin_up;
-    let instance = || name.to_owned();
-    let install = |after_shutdown| {
-        Operation::InstanceReinstall(InstanceReinstall {
-            instance: instance(),
-            os: os.clone(),
-            after_shutdown,
-            os_params: os_params.clone(),
-            force_variant,
-            cloud_init: None,
-            os_params_private: private.clone(),
-            os_params_secret: secret.clone(),
-        })
+    let install = InstanceReinstall {
+        instance: name.to_owned(),
+        os,
+        after_shutdown: false,
+        os_params,
+        force_variant,
+        cloud_init: None,
+        os_params_private: private,
+        os_params_secret: secret,
     };
     if !may_be_up && !starts {
-        return Ok(Change::Job(install(false)));
+        return Ok(Change::Job(Operation::InstanceReinstall(install)));
     }
-    let shutdown = InstanceShutdown { instance: instance(), ..InstanceShutdown::default() };
-    let shutdown = may_be_up.then_some(Operation::InstanceShutdown(shutdown));
-    let start = starts.then(|| {
-        Operation::InstanceStart(InstanceStart { instance: instance(), ..InstanceStart::default() })
-    });
-    Ok(Change::Sequence {
-        checks: [install(may_be_up)].into_iter().chain(start.clone()).collect(),
-        jobs: shutdown.into_iter().chain([install(false)]).chain(start).collect(),
-    })
+    let rebuild = InstanceRebuild { reinstall: install.try_into().map_err(Status::from)?, start: starts };
+    let jobs = rebuild.jobs(may_be_up);
+    Ok(Change::Workflow(Box::new(rebuild.into()), jobs))
 }

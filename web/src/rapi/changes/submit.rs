@@ -1,10 +1,9 @@
 //! The parameters that every job takes, and the submission of a request's jobs.
 
-use std::time::Duration;
-
-use muster_proto::v1::{self, Dependency, JobEnding, JobStatus, SubmitRequest, operation::Operation};
+use muster_client::workflow::{self, Submitted};
+use muster_core::ops::{FollowUp, Op};
+use muster_proto::v1::{self, Dependency, JobEnding, SubmitRequest, operation::Operation};
 use serde_json::{Value, json};
-use tokio::time::{Instant, timeout_at};
 
 use crate::{
     answer::{Answer, Refusal},
@@ -14,9 +13,6 @@ use crate::{
     },
 };
 
-/// How long a request waits for its dry runs, so as to answer with the one that failed. Later its jobs fail by their dependencies.
-const CHECK_WAIT: Duration = Duration::from_secs(5);
-
 /// The jobs that a request asks for.
 pub(super) enum Change {
     /// Nothing; the answer is null.
@@ -24,11 +20,10 @@ pub(super) enum Change {
     /// Nothing, but clients expect a job to wait for: this operation runs as a dry run.
     DryRun(Operation),
     Job(Operation),
-    /// Several jobs in order. None begins unless all `checks`, which are dry runs, succeed.
-    Sequence {
-        checks: Vec<Operation>,
-        jobs: Vec<Operation>,
-    },
+    /// Changes that are each complete in themselves, in order. The answer is the last.
+    Sequence(Vec<Operation>),
+    /// A workflow, and its jobs for a master that is too old to run it.
+    Workflow(Box<Op>, Vec<FollowUp>),
 }
 
 /// The parameters that every job takes.
@@ -67,47 +62,35 @@ impl JobOptions {
             Change::None => return Ok(Value::Null),
             Change::DryRun(operation) => Self { dry_run: true, ..self }.submit_one(ask, operation).await?,
             Change::Job(operation) => self.submit_one(ask, operation).await?,
-            Change::Sequence { checks, jobs } => self.submit_sequence(ask, checks, jobs).await?,
+            Change::Sequence(jobs) => self.submit_sequence(ask, jobs).await?,
+            Change::Workflow(op, jobs) => {
+                match workflow::submit(&ask.master, self.request((*op).into()), &jobs, |_| {}).await? {
+                    Submitted::Parent(id) => id,
+                    Submitted::Jobs(ids) => return Ok(json!(ids.last())),
+                }
+            }
         };
         Ok(json!(id))
     }
 
-    async fn submit_one(&self, ask: &ApiRequest, operation: Operation) -> Result<u64, Refusal> {
-        let request = SubmitRequest {
-            operation: Some(v1::Operation { operation: Some(operation) }),
-            reason: self.reason.clone(),
-            dry_run: self.dry_run,
-            priority: self.priority,
-            depends: self.depends.clone(),
-            ..SubmitRequest::default()
-        };
+    async fn submit_one(self, ask: &ApiRequest, operation: Operation) -> Result<u64, Refusal> {
+        let request = self.request(v1::Operation { operation: Some(operation) });
         Ok(muster_client::submit(&ask.master, request, |_| {}).await?)
     }
 
-    async fn submit_sequence(
-        mut self,
-        ask: &ApiRequest,
-        checks: Vec<Operation>,
-        jobs: Vec<Operation>,
-    ) -> Result<u64, Refusal> {
-        let after = |job| vec![Dependency { job, endings: vec![JobEnding::Success.into()] }];
-        let deadline = Instant::now() + if self.has_dependencies() { Duration::ZERO } else { CHECK_WAIT };
-        let mut last = 0;
-        for check in checks {
-            last = Self { dry_run: true, ..self.clone() }.submit_one(ask, check).await?;
-            let end = muster_client::follow::<muster_client::Error>(&ask.master, last, |_| Ok(()));
-            if matches!(timeout_at(deadline, end).await, Ok(Ok(job)) if job.status() != JobStatus::Success) {
-                return Ok(last);
-            }
-            self.depends = after(last);
-        }
-        // The later jobs need the effects of the earlier ones, so a dry run has only their checks.
-        let count = if self.dry_run { 1 } else { jobs.len() };
+    async fn submit_sequence(mut self, ask: &ApiRequest, jobs: Vec<Operation>) -> Result<u64, Refusal> {
+        // The later jobs may need the effects of the earlier ones, which a dry run lacks.
+        let (count, mut last) = (if self.dry_run { 1 } else { jobs.len() }, 0);
         for job in jobs.into_iter().take(count) {
-            last = self.submit_one(ask, job).await?;
-            self.depends = after(last);
+            last = self.clone().submit_one(ask, job).await?;
+            self.depends = vec![Dependency { job: last, endings: vec![JobEnding::Success.into()] }];
         }
         Ok(last)
+    }
+
+    fn request(self, operation: v1::Operation) -> SubmitRequest {
+        let JobOptions { reason, dry_run, priority, depends } = self;
+        SubmitRequest { operation: Some(operation), reason, dry_run, priority, depends, ..Default::default() }
     }
 }
 
