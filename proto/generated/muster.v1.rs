@@ -17745,6 +17745,26 @@ pub struct NodeInfo {
     /// The memory that it needs to take over the mirrored instances of any one other node (N+1).
     #[prost(uint64, tag = "57")]
     pub reserved_memory_mib: u64,
+    /// The local pool that the instances of its group use most. Absent for the built-in one, whose space is in
+    /// `state`.
+    #[prost(message, optional, tag = "58")]
+    pub main_pool: ::core::option::Option<MainPool>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MainPool {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Absent if the node has not reported it.
+    #[prost(message, optional, tag = "2")]
+    pub space: ::core::option::Option<DiskSpace>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskSpace {
+    /// Without the volumes of others in a thick pool.
+    #[prost(uint64, tag = "1")]
+    pub total_mib: u64,
+    #[prost(uint64, tag = "2")]
+    pub free_mib: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopyState {

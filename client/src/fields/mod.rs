@@ -21,7 +21,7 @@ mod usage;
 
 pub use field::{Context, Field, Kind};
 pub use instance::{admin_state, hypervisor, is_running, vnc_address, vnc_display};
-pub use node::{is_vm_capable, node_fields, node_report, node_role};
+pub use node::{disk_space, is_vm_capable, node_fields, node_report, node_role};
 pub use params::{all_settings, param_json};
 pub use recovery::{
     PAUSE_CAUSES, failed_disk, io_error, is_down_with_host, next_attempt, pause_cause, pause_text,

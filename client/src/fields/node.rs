@@ -2,7 +2,7 @@
 
 use std::{sync::LazyLock, time::Duration};
 
-use muster_proto::v1::{CopyState, HostFacts, NodeInfo, NodeState, RunState};
+use muster_proto::v1::{CopyState, DiskSpace, HostFacts, NodeInfo, NodeState, RunState};
 use serde_json::{Value as Json, json};
 
 use super::{Field, Kind};
@@ -62,13 +62,13 @@ fn resources() -> Vec<NodeField> {
         live("mtotal", "MTotal", Kind::Size, "Total memory", |it| json!(it.memory_total_mib)),
         live("mfree", "MFree", Kind::Size, "Free memory", |it| json!(it.memory_free_mib)),
         NodeField::new("dtotal", "DTotal", Kind::Size, "Size of its main storage pool", |node| {
-            json!(node_report(node).map(|it| it.disk_total_mib))
+            json!(disk_space(node).map(|it| it.total_mib))
         })
-        .unknown_if(|node| node_report(node).is_none()),
+        .unknown_if(|node| disk_space(node).is_none()),
         NodeField::new("dfree", "DFree", Kind::Size, "Free space in that pool", |node| {
-            json!(node_report(node).map(|it| it.disk_free_mib))
+            json!(disk_space(node).map(|it| it.free_mib))
         })
-        .unknown_if(|node| node_report(node).is_none()),
+        .unknown_if(|node| disk_space(node).is_none()),
         live("ctotal", "CTotal", Kind::Number, "Number of logical CPUs", |it| json!(it.cpus)),
         NodeField::new(
             "mcommit",
@@ -244,6 +244,15 @@ fn seconds(ms: Option<u64>) -> Json {
 
 fn host_disks(host: &HostFacts) -> Vec<Json> {
     host.disks.iter().map(|disk| json!({ "name": disk.name, "size": disk.size_mib })).collect()
+}
+
+/// Returns the space in the pool that the master has chosen for a node, if it is known now.
+pub fn disk_space(node: &NodeInfo) -> Option<DiskSpace> {
+    let state = node_report(node)?;
+    match &node.main_pool {
+        Some(pool) => pool.space,
+        None => Some(DiskSpace { total_mib: state.disk_total_mib, free_mib: state.disk_free_mib }),
+    }
 }
 
 /// Whether a node can run guests.

@@ -2,6 +2,7 @@
 
 mod kind;
 mod label;
+mod main_pools;
 mod params;
 mod pools;
 mod request;
@@ -11,6 +12,7 @@ mod volume;
 
 pub use kind::{KINDS, Kind, PoolKind};
 pub use label::{ExpectedDisk, VolumeLabel, VolumeOwner, VolumeUse};
+pub use main_pools::MainPools;
 pub use params::{PoolParam, PoolParams};
 pub use pools::{Pool, PoolName, Pools};
 pub use request::VolumeRequest;

@@ -72,6 +72,8 @@ struct State {
     kept: BTreeMap<NodeName, StoredFacts>,
     /// The same for placement, in a form that is cheap to copy and to compare.
     hosts: SharedMap<NodeName, Arc<Host>>,
+    /// The space in added pools. It is not in `hosts`, whose every change rebuilds the placement model.
+    spaces: BTreeMap<NodeName, BTreeMap<PoolName, Option<v1::DiskSpace>>>,
     /// Nodes whose record is to be written.
     unwritten: BTreeSet<NodeName>,
     /// Of each node the newest change that nobody was told of.
@@ -134,6 +136,16 @@ impl HostFactsStore {
 
     pub fn host(&self, name: &NodeName) -> Option<Arc<Host>> {
         self.state().hosts.get(name).cloned()
+    }
+
+    /// Returns the space that a node last reported for a pool.
+    pub fn space(&self, node: &NodeName, pool: &PoolName) -> Option<v1::DiskSpace> {
+        *self.state().spaces.get(node)?.get(pool)?
+    }
+
+    pub fn set_space(&self, node: &NodeName, pool: &PoolName, space: Option<&v1::PoolSpace>) {
+        let space = space.map(|it| v1::DiskSpace { total_mib: it.capacity_mib, free_mib: it.free_mib });
+        self.state().spaces.entry(node.clone()).or_default().insert(pool.clone(), space);
     }
 
     /// Notes a node's report on a pool.
@@ -210,6 +222,7 @@ impl HostFactsStore {
             state.unwritten.remove(name);
             state.changes.remove(name);
             state.hosts.remove(name);
+            state.spaces.remove(name);
             state.kept.remove(name).map(|_| keys::host_facts(name))
         };
         gone.filter_map(forget).collect()

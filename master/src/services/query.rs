@@ -1,6 +1,7 @@
 //! The query service for lists and details: the configuration comes from the view, the nodes' state from the cache.
 
 mod agents;
+pub(super) mod disk_space;
 pub(super) mod reports;
 mod running;
 
@@ -11,6 +12,7 @@ use muster_core::{
     model::{Cluster, Instance, InstancesByNode, Node},
     names::{self, InstanceName, NodeName},
     placement::limits_of,
+    storage::MainPools,
 };
 use muster_host::wall_clock_ms;
 use muster_proto::{
@@ -75,9 +77,10 @@ impl QueryService for Queries {
         request: Request<v1::ListNodesRequest>,
     ) -> Result<Response<v1::ListNodesResponse>, Status> {
         let wanted = request.into_inner();
+        let cluster = self.term.handle.cluster()?;
+        let nodes = nodes_named(&cluster, &wanted.names)?;
+        disk_space::refresh(&self.term, &cluster, &nodes, wanted.live).await;
         if wanted.live {
-            let cluster = self.term.handle.cluster()?;
-            let nodes = nodes_named(&cluster, &wanted.names)?;
             let names: Vec<NodeName> = nodes.iter().map(|node| node.name.clone()).collect();
             self.term.handle.nodes.refresh_live(&names).await;
         }
@@ -85,10 +88,11 @@ impl QueryService for Queries {
         let cluster = self.term.handle.cluster()?;
         let nodes = nodes_named(&cluster, &wanted.names)?;
         let blocked = blocked_locks(&self.term.handle);
-        let index = InstancesByNode::new(&cluster);
+        let (index, pools) = (InstancesByNode::new(&cluster), MainPools::new(&cluster));
         let copies = self.term.candidate.copies();
         let nodes = nodes.into_iter().map(|node| {
             let mut info = self.node_info(&cluster, &index, node);
+            info.main_pool = disk_space::main_pool(&self.term, &pools, node);
             info.copy = copies.get(node.name.as_str()).map(copy_state);
             info.blocked_by = blocked.get(&format!("node:{}", node.name)).copied();
             info

@@ -8,6 +8,7 @@ use std::{
 use muster_core::{
     engine::Ending,
     model::{Cluster, Instance, InstancesByNode},
+    storage::MainPools,
 };
 use muster_proto::{
     convert::backup::export_infos,
@@ -18,7 +19,7 @@ use tonic::{Request, Response, Status};
 
 use super::{
     job,
-    query::{RunningGuests, bounded_restart, node_without_reports, reports},
+    query::{RunningGuests, bounded_restart, disk_space::main_pool, node_without_reports, reports},
 };
 use crate::leader::{mirrors::degraded, state::LeaderState};
 
@@ -62,7 +63,7 @@ impl SummaryService for Summaries {
         _: Request<v1::SummarizeRequest>,
     ) -> Result<Response<v1::ListNodesResponse>, Status> {
         let cluster = self.0.handle.cluster()?;
-        let index = InstancesByNode::new(&cluster);
+        let (index, pools) = (InstancesByNode::new(&cluster), MainPools::new(&cluster));
         let nodes = cluster.nodes.values().map(|node| v1::NodeInfo {
             state: self.0.handle.nodes.state(&node.name).map(|(state, _)| v1::NodeState {
                 memory_total_mib: state.memory_total_mib,
@@ -71,6 +72,7 @@ impl SummaryService for Summaries {
                 disk_free_mib: state.disk_free_mib,
                 ..v1::NodeState::default()
             }),
+            main_pool: main_pool(&self.0, &pools, node),
             ..node_without_reports(&self.0, &cluster, &index, node)
         });
         Ok(Response::new(v1::ListNodesResponse { nodes: nodes.collect() }))

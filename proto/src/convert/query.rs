@@ -115,6 +115,7 @@ pub fn node_info(cluster: &Cluster, index: &InstancesByNode<'_>, node: &Node) ->
         hook_backlog_dropped: 0,
         committed: Some(committed(cluster, &node.name, primaries.iter().chain(&secondaries).copied()).into()),
         commit_limit: None,
+        main_pool: None,
         reserved_memory_mib: reserved_memory(cluster, secondaries.iter().copied()),
         mode: node.mode().map(|mode| mode.as_str().to_owned()).unwrap_or_default(),
     }

@@ -5,6 +5,7 @@ mod commands;
 mod ext;
 mod lvm;
 mod moves;
+mod node_space;
 mod paused;
 
 use std::fs;

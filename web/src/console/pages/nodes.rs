@@ -1,8 +1,11 @@
 //! The node list and the page of a single node.
 
 use maud::{Markup, html};
-use muster_client::words::text::{size, visible_line};
-use muster_proto::v1::{NodeInfo, NodeState};
+use muster_client::{
+    fields::disk_space,
+    words::text::{size, visible_line},
+};
+use muster_proto::v1::{DiskSpace, NodeInfo, NodeState};
 
 use crate::{
     answer::Refusal,
@@ -42,8 +45,8 @@ pub(super) const LIST: List<'static, NodeInfo> = List {
         Column::new(
             "disk",
             "Disk",
-            |it| it.state.as_ref().map(disk).unwrap_or_default(),
-            |it| Order::number(it.state.as_ref().map_or(0, |state| state.disk_free_mib)),
+            |it| disk_space(it).map(disk).unwrap_or_default(),
+            |it| Order::number(disk_space(it).map_or(0, |space| space.free_mib)),
         ),
         INSTANCES,
         Column::new("group", "Group", |it| name(&it.group), |it| Order::text(&it.group)),
@@ -58,8 +61,8 @@ fn memory(state: &NodeState) -> Markup {
     usage(state.memory_total_mib.saturating_sub(state.memory_free_mib), state.memory_total_mib)
 }
 
-fn disk(state: &NodeState) -> Markup {
-    usage(state.disk_total_mib.saturating_sub(state.disk_free_mib), state.disk_total_mib)
+fn disk(space: DiskSpace) -> Markup {
+    usage(space.total_mib.saturating_sub(space.free_mib), space.total_mib)
 }
 
 pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
@@ -101,7 +104,7 @@ fn about(node: &NodeInfo) -> Markup {
     let secondary = Some(&node.secondary_ip).filter(|ip| **ip != node.primary_ip);
     facts(vec![
         ("Memory", said.map(memory)),
-        ("Disk", said.map(disk)),
+        ("Disk", disk_space(node).map(disk)),
         ("Assigned memory", node.committed.and_then(|it| text(size(it.memory_mib)))),
         ("N+1 reserve", text(size(node.reserved_memory_mib))),
         ("CPUs", said.and_then(|state| text(state.cpus.to_string()))),

@@ -82,7 +82,10 @@ fn counts(all_nodes: &[NodeInfo], all_instances: &[InstanceInfo], jobs: usize) -
     let sum = |of: fn(&muster_proto::v1::NodeState) -> u64| -> u64 {
         all_nodes.iter().filter_map(|node| node.state.as_ref()).map(of).sum()
     };
-    let (memory, disk) = (sum(|state| state.memory_total_mib), sum(|state| state.disk_total_mib));
+    let memory = sum(|state| state.memory_total_mib);
+    let spaces = || all_nodes.iter().filter_map(fields::disk_space);
+    let disk: u64 = spaces().map(|space| space.total_mib).sum();
+    let disk_free: u64 = spaces().map(|space| space.free_mib).sum();
     html! {
         div .tiles {
             a href="/console/nodes" { b { (up) } " of " (counted(all_nodes.len(), "node")) " up" }
@@ -94,7 +97,7 @@ fn counts(all_nodes: &[NodeInfo], all_instances: &[InstanceInfo], jobs: usize) -
             }
             a href="/console/jobs" { b { (jobs) } @if jobs == 1 { " job" } @else { " jobs" } " running or waiting" }
             div { "Host memory" (usage(memory.saturating_sub(sum(|state| state.memory_free_mib)), memory)) }
-            div { "Host disks" (usage(disk.saturating_sub(sum(|state| state.disk_free_mib)), disk)) }
+            div { "Host disks" (usage(disk.saturating_sub(disk_free), disk)) }
         }
     }
 }
