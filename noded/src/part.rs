@@ -4,7 +4,7 @@ use std::{future::ready, sync::Arc};
 
 use futures::future::BoxFuture;
 use muster_core::{devices::PoolName, disk_template::DiskTemplate};
-use muster_host::error_chain;
+use muster_host::{error_chain, tasks::Task};
 use muster_node::{Agent, JobCalls, NodePart, PartError, PartOpener};
 use muster_proto::{
     convert::encode_spec,
@@ -42,7 +42,7 @@ pub const GUESTS: PartOpener = PartOpener {
                 let node = Arc::downgrade(&node);
                 heartbeats.write(&config.name, move || Some(node.upgrade()?.runs_shared_disks()))?;
             }
-            tokio::spawn(crate::volume_calls::sweep(Arc::downgrade(&node)));
+            Task::optional("volume-sweep").spawn(crate::volume_calls::sweep(Arc::downgrade(&node)));
             let node: Arc<dyn NodePart> = node;
             Ok(node)
         })

@@ -6,7 +6,7 @@ use muster_core::{
     calls::{MigrationCall, MirrorCall, NodeCall, Output, VolumeCall, disk_path_key},
     storage::VolumeRef,
 };
-use muster_host::error_chain;
+use muster_host::{error_chain, tasks};
 use tokio::{runtime::Handle, task::spawn_blocking, time::sleep};
 use uuid::Uuid;
 
@@ -22,6 +22,7 @@ const SWEEP_PERIOD: Duration = Duration::from_secs(10);
 /// Detaches unused volumes for as long as the node exists.
 pub(crate) async fn sweep(node: Weak<Node>) {
     loop {
+        tasks::pass();
         sleep(SWEEP_PERIOD).await;
         let Some(node) = node.upgrade() else { return };
         let _failures_are_logged =

@@ -21,6 +21,7 @@ use muster_core::{calls::MirrorStatus, params::DiskAio, recovery::Guard};
 use muster_host::{
     FileError, FormatError, JsonFormat, OpenFiles, error_chain, failed, lock, read_text, remove_dir,
     remove_file,
+    tasks::{self, Task},
 };
 use muster_proto::transport::Fingerprint;
 use serde::{Deserialize, Serialize};
@@ -147,7 +148,7 @@ impl Serving {
             fs::create_dir_all(folder).map_err(failed("create", folder))?;
         }
         let runtime = Handle::current();
-        runtime.spawn(cut_logs(state.clone()));
+        Task::optional("replica-logs").spawn(cut_logs(state.clone()));
         let serving = Serving { state, run, certificates, disks, users, runtime, turn: Mutex::default() };
         for copy in serving.copies()? {
             read(&serving.files(copy).record)?;
@@ -478,8 +479,9 @@ async fn enable_discard(copy: Uuid, files: &Files) {
 }
 
 /// Keeps small what storage daemons say, whoever started them.
-async fn cut_logs(state: PathBuf) -> std::convert::Infallible {
+async fn cut_logs(state: PathBuf) {
     loop {
+        tasks::pass();
         sleep(CUT_PERIOD).await;
         for name in names(&state).unwrap_or_default() {
             if let Err(error) = program_log::cut(&state.join(&name).join(LOG)) {

@@ -6,7 +6,10 @@ use muster_core::{
     params::Accel,
     spec::{GuestSpec, Layout, Machine},
 };
-use muster_host::{OpenFiles, Process, error_chain};
+use muster_host::{
+    OpenFiles, Process, error_chain,
+    tasks::{self, Task},
+};
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
@@ -79,9 +82,10 @@ impl Launcher {
     fn adopt(&self, files: GuestFiles, record: Record) -> Arc<Guest> {
         let guest = monitor::watch(files, record, Arc::clone(&self.records), Arc::clone(&self.changed));
         if !guest.has_ended() {
-            tokio::spawn(hotplug::watch(Arc::clone(&guest)));
-            tokio::spawn(io_retry::auto_resume(Arc::clone(&guest), self.volumes.stores.clone()));
-            tokio::spawn(stats::watch(Arc::clone(&guest)));
+            Task::optional("guest-devices").spawn(tasks::idle(hotplug::watch(Arc::clone(&guest))));
+            let retries = io_retry::auto_resume(Arc::clone(&guest), self.volumes.stores.clone());
+            Task::optional("guest-io-retry").spawn(tasks::idle(retries));
+            Task::optional("guest-stats").spawn(stats::watch(Arc::clone(&guest)));
             quiesce::recover(&guest);
         }
         self.guests.insert(Arc::clone(&guest));

@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use muster_host::error_chain;
+use muster_host::{
+    error_chain,
+    tasks::{self, Task},
+};
 use tokio::{
     sync::broadcast::{
         Receiver,
@@ -64,8 +67,8 @@ pub(super) fn watch(
     }
     if state == State::Unknown {
         guest.mirrors.adopt_freeze(&guest);
-        tokio::spawn(mirror::watch(Arc::clone(&guest)));
-        tokio::spawn(follow(Arc::clone(&guest)));
+        Task::essential("guest-mirrors").spawn(mirror::watch(Arc::clone(&guest)));
+        Task::essential("guest-monitor").spawn(tasks::idle(follow(Arc::clone(&guest))));
     }
     guest
 }

@@ -8,7 +8,7 @@ mod block;
 
 use std::{sync::Arc, time::Duration};
 
-use muster_host::{ProcessId, lock};
+use muster_host::{ProcessId, lock, tasks};
 use tokio::{
     sync::Semaphore,
     time::{sleep, timeout},
@@ -57,6 +57,7 @@ async fn watch_host(guest: &Guest) {
     let _hangs = timeout(PERIOD, guest.known()).await;
     let (mut qemu, mut known_taps) = (None, Vec::new());
     loop {
+        tasks::pass();
         let mut usage = qemu.as_ref().and_then(procfs::process_usage);
         if usage.is_none() {
             qemu = find(guest).await;

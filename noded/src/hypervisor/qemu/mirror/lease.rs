@@ -12,7 +12,7 @@ use std::{
 
 use futures::future::join_all;
 use muster_core::recovery::{LEASE_CHECK_MS, LEASE_MS, Permit};
-use muster_host::{boot_clock, lock};
+use muster_host::{boot_clock, lock, tasks};
 use rustix::process::Signal;
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -112,6 +112,7 @@ pub(super) async fn keep(guest: &Guest) {
     };
     let checks = async {
         loop {
+            tasks::pass();
             mirrors.enforce_leases(guest);
             sleep(if mirrors.is_guarded(guest) {
                 Duration::from_millis(LEASE_CHECK_MS)

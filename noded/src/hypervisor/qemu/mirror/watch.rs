@@ -11,6 +11,7 @@ use std::{
 };
 
 use futures::future::join_all;
+use muster_host::tasks::{self, Task};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use uuid::Uuid;
 
@@ -197,11 +198,12 @@ impl GuestMirrors {
 pub(in super::super) async fn watch(guest: Arc<Guest>) {
     let leases = Arc::clone(&guest);
     // In a task of its own, because writing a record may block this one.
-    let leases = tokio::spawn(async move { lease::keep(&leases).await });
+    let leases = Task::essential("guest-leases").spawn(async move { lease::keep(&leases).await });
     let mut pulses = Pulses::default();
     let mut ticks = interval(WATCH_PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
+        tasks::pass();
         tokio::select! {
             _ = ticks.tick() => {}
             () = guest.mirrors.failed.notified() => {}
