@@ -32,7 +32,8 @@ pub struct DisksReplace {
     pub new_secondary: Option<NodeName>,
     /// The primary's files are made anew, from the copies, instead of the copies.
     pub on_primary: bool,
-    /// Repairs only the replicas that are not in sync: by a resync if the guest runs, or else with new files.
+    /// Repairs only the replicas that are not in sync: stale ones of a running guest by a resync, and
+    /// others with new files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub auto: bool,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
@@ -264,7 +265,9 @@ impl Operation for DisksReplace {
             plan.warnings.push(format!("No disks need replacement for instance '{}'", self.instance));
             return plan;
         }
-        if self.auto && mirroring::follows_now(given.cluster, before) {
+        // An inconsistent replica may have no volume to resync into.
+        let is_stale = before.replicas().all(|it| it.state != CopyState::Inconsistent);
+        if self.auto && is_stale && mirroring::follows_now(given.cluster, before) {
             return MirrorsSync { instance: self.instance.clone() }.plan(given, before);
         }
         for (node, volume, size_mib) in &files.made {
@@ -345,6 +348,12 @@ mod tests {
         let op = DisksReplace::auto(sync.instance.clone());
         let plan = |cluster: &Cluster| examples::prepared(&op, cluster, &context, &cluster.master).plan;
         assert_eq!(plan(&cluster), examples::prepared(&sync, &cluster, &context, &cluster.master).plan);
+
+        cluster.instances.get_mut(&op.instance).unwrap().disks[1].mirrors[0].state = CopyState::Inconsistent;
+        assert!(
+            plan(&cluster).claim().unwrap().replicas().all(|it| it.id > 2),
+            "a missing volume is replaced"
+        );
 
         let mail = cluster.instances.get_mut(&op.instance).unwrap();
         (mail.up, mail.disks[0].mirrors[0].state) = (false, CopyState::Consistent);
