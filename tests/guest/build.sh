@@ -115,10 +115,13 @@ length=$(($(header 588 4) - 4))
 unpack lz4 lz4
 tail -c "+$from" "$packed" | head -c "$length" | lz4/usr/bin/lz4 -dcq >guest/kernel 2>lz4.log || cp "$packed" guest/kernel
 (cd root && find . | "$busybox" cpio -o -H newc 2>/dev/null) >guest/initrd
-cat >guest/os.toml <<'END'
+# Tracing, BPF and hardening, which no test uses, take a fifth of a boot.
+unused=trace_eval_init,tracer_init_tracefs,ftrace_check_for_weak_functions,slab_sysfs_init,init_kprobe_trace
+lean="initcall_blacklist=$unused noreplace-smp init_on_alloc=0 rodata=off lsm=capability audit=0"
+cat >guest/os.toml <<END
 kernel = "kernel"
 initrd = "initrd"
-append = "console=ttyS0 quiet mitigations=off tsc=reliable no_timer_check cryptomgr.notests"
+append = "console=ttyS0 quiet mitigations=off tsc=reliable no_timer_check cryptomgr.notests $lean"
 END
 echo "$stamp" >guest/stamp
 rm -rf "$cache"
