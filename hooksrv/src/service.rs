@@ -222,7 +222,6 @@ fn going(scripts: Vec<String>) -> v1::RunHooksEvent {
     v1::RunHooksEvent { event: Some(Event::Going(v1::RunGoing { scripts })) }
 }
 
-#[tonic::async_trait]
 impl HookService for HookGrpc {
     type RunHooksStream = Events<v1::RunHooksEvent>;
 

@@ -36,7 +36,6 @@ fn present(wire: &v1::InstanceGeneration) -> Result<(Uuid, u64), Status> {
     Ok((instance, wire.generation))
 }
 
-#[tonic::async_trait]
 impl AgentService for AgentGrpc {
     type WatchStream = Events<v1::NodeState>;
 

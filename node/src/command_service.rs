@@ -99,7 +99,6 @@ async fn receive(
     }
 }
 
-#[tonic::async_trait]
 impl NodeCommandService for CommandGrpc {
     async fn run(&self, request: Request<v1::RunRequest>) -> Result<Response<v1::CommandResult>, Status> {
         let peer = Peer::of(&request)?.clone();

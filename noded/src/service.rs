@@ -170,7 +170,6 @@ fn going() -> v1::ExecuteEvent {
     v1::ExecuteEvent { event: Some(execute_event::Event::Going(v1::ExecuteGoing {})) }
 }
 
-#[tonic::async_trait]
 impl NodeService for NodeGrpc {
     type ExecuteStream = Events<v1::ExecuteEvent>;
     type ReadImageStream = Events<v1::ImageChunk>;

@@ -27,5 +27,28 @@ fn main() -> Result<(), Box<dyn Error>> {
     ];
     let builder = ordered.into_iter().fold(tonic_prost_build::configure(), |all, name| all.btree_map(name));
     builder.compile_fds(descriptors)?;
+    let path = out.join("muster.v1.rs");
+    fs::write(&path, without_async_trait(&fs::read_to_string(&path)?).ok_or("tonic's output has changed")?)?;
     Ok(())
+}
+
+/// Rewrites the service traits so that a plain `async fn` implements their methods.
+///
+/// `#[async_trait]` gives each method lifetime bounds, under which rustc cannot use its cache of proofs. It
+/// then proves for each method, several times, that the daemon's whole state is `Send`.
+fn without_async_trait(code: &str) -> Option<String> {
+    let mut traits = code.split("    #[async_trait]\n");
+    let mut text = traits.next()?.to_owned();
+    for rest in traits {
+        let (body, after) = rest.split_at(rest.find("\n    }\n")?);
+        let mut methods = body.split("  async fn ");
+        text += methods.next()?;
+        for method in methods {
+            let (signature, next) = method.split_once(';')?;
+            let (head, output) = signature.split_once(" -> ")?;
+            text += &format!("  fn {head} -> impl Future<Output = {output}> + std::marker::Send;{next}");
+        }
+        text += after;
+    }
+    Some(text)
 }

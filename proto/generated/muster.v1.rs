@@ -1066,7 +1066,6 @@ pub mod hook_set_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with HookSetServiceServer.
-    #[async_trait]
     pub trait HookSetService: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the SyncHookSet method.
         type SyncHookSetStream: tonic::codegen::tokio_stream::Stream<
@@ -1077,21 +1076,21 @@ pub mod hook_set_service_server {
         /// Reads hooks_source, makes it the cluster's set and brings it to the nodes; a message for each node as it ends. With
         /// nodes named it becomes the set of these nodes alone, until the next one without names. One at a time: another is
         /// refused (ABORTED). With on_change this goes on for as long as the caller listens.
-        async fn sync_hook_set(
+        fn sync_hook_set(
             &self,
             request: tonic::Request<super::SyncHookSetRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<Self::SyncHookSetStream>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Asks the nodes to compare the set that they use with its list.
-        async fn diff_hook_sets(
+        fn diff_hook_sets(
             &self,
             request: tonic::Request<super::DiffHookSetsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DiffHookSetsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Served by the master daemon.
     #[derive(Debug)]
@@ -1740,7 +1739,6 @@ pub mod hook_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with HookServiceServer.
-    #[async_trait]
     pub trait HookService: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the RunHooks method.
         type RunHooksStream: tonic::codegen::tokio_stream::Stream<
@@ -1750,10 +1748,10 @@ pub mod hook_service_server {
             + 'static;
         /// Runs one directory; results travel script by script, the last event is the whole result.
         /// A repeat of a call id joins the run or gets the first answer; the same id with other content is ALREADY_EXISTS.
-        async fn run_hooks(
+        fn run_hooks(
             &self,
             request: tonic::Request<super::RunHooksRequest>,
-        ) -> std::result::Result<tonic::Response<Self::RunHooksStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RunHooksStream>, tonic::Status>> + std::marker::Send;
         /// Server streaming response type for the RunScript method.
         type RunScriptStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::RunHooksEvent, tonic::Status>,
@@ -1762,18 +1760,18 @@ pub mod hook_service_server {
             + 'static;
         /// Runs one script of a directory, as RunHooks would; NOT_FOUND where there is none of that name, FAILED_PRECONDITION
         /// where it is passed over.
-        async fn run_script(
+        fn run_script(
             &self,
             request: tonic::Request<super::RunScriptRequest>,
-        ) -> std::result::Result<tonic::Response<Self::RunScriptStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RunScriptStream>, tonic::Status>> + std::marker::Send;
         /// What would run on this node, and what is skipped and why.
-        async fn list_hooks(
+        fn list_hooks(
             &self,
             request: tonic::Request<super::ListHooksRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListHooksResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the SyncHooks method.
         type SyncHooksStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SyncHooksEvent, tonic::Status>,
@@ -1782,18 +1780,18 @@ pub mod hook_service_server {
             + 'static;
         /// Brings the cluster's own hook set to this node: the node wants the files that it lacks, puts the set together, checks
         /// it, and uses it from one moment on. One at a time: another is ABORTED. Ends with the caller.
-        async fn sync_hooks(
+        fn sync_hooks(
             &self,
             request: tonic::Request<tonic::Streaming<super::SyncHooksInput>>,
-        ) -> std::result::Result<tonic::Response<Self::SyncHooksStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::SyncHooksStream>, tonic::Status>> + std::marker::Send;
         /// Compares the files of the set in use with its list.
-        async fn check_hook_set(
+        fn check_hook_set(
             &self,
             request: tonic::Request<super::CheckHookSetRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CheckHookSetResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the RehearseHooks method.
         type RehearseHooksStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::RehearseReport, tonic::Status>,
@@ -1801,13 +1799,13 @@ pub mod hook_service_server {
             + std::marker::Send
             + 'static;
         /// Tries scripts on recorded cases in a copy of this node. One at a time: another is ABORTED. Ends with the caller.
-        async fn rehearse_hooks(
+        fn rehearse_hooks(
             &self,
             request: tonic::Request<tonic::Streaming<super::RehearseInput>>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<Self::RehearseHooksStream>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     #[derive(Debug)]
     pub struct HookServiceServer<T> {
@@ -2428,7 +2426,6 @@ pub mod host_shutdown_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with HostShutdownServiceServer.
-    #[async_trait]
     pub trait HostShutdownService: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the StopGuests method.
         type StopGuestsStream: tonic::codegen::tokio_stream::Stream<
@@ -2438,18 +2435,18 @@ pub mod host_shutdown_service_server {
             + 'static;
         /// Refuses starts and incoming migrations from now on, and shuts all guests down in parallel. Reports each guest when it
         /// is done, and continues if the caller disconnects.
-        async fn stop_guests(
+        fn stop_guests(
             &self,
             request: tonic::Request<super::StopGuestsRequest>,
-        ) -> std::result::Result<tonic::Response<Self::StopGuestsStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::StopGuestsStream>, tonic::Status>> + std::marker::Send;
         /// Accepts guests again, and reports the node's state at once.
-        async fn allow_guests(
+        fn allow_guests(
             &self,
             request: tonic::Request<super::AllowGuestsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::AllowGuestsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// The orderly shutdown of a host, which only daemons that run guests provide. Like AgentService.TrustMaster, its methods
     /// require the role master, and are answered on the daemon's own socket only.
@@ -3594,26 +3591,25 @@ pub mod agent_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AgentServiceServer.
-    #[async_trait]
     pub trait AgentService: std::marker::Send + std::marker::Sync + 'static {
         /// First call on a new connection: versions are exchanged, runs of all jobs but those alive are ended.
-        async fn hello(
+        fn hello(
             &self,
             request: tonic::Request<super::HelloRequest>,
-        ) -> std::result::Result<tonic::Response<super::HelloResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::HelloResponse>, tonic::Status>> + std::marker::Send;
         /// Ends all runs of a job (TERM, 2 s, KILL to each group) and answers when nothing of it is left.
-        async fn end_job(
+        fn end_job(
             &self,
             request: tonic::Request<super::EndJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::EndJobResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::EndJobResponse>, tonic::Status>> + std::marker::Send;
         /// Replaces the plain-text facts in DATA_DIR and the accepted client certificates.
-        async fn put_facts(
+        fn put_facts(
             &self,
             request: tonic::Request<super::PutFactsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::PutFactsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the Watch method.
         type WatchStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::NodeState, tonic::Status>,
@@ -3621,54 +3617,54 @@ pub mod agent_service_server {
             + std::marker::Send
             + 'static;
         /// The node's state now, and again whenever it changes and at least every 10 s.
-        async fn watch(
+        fn watch(
             &self,
             request: tonic::Request<super::WatchRequest>,
-        ) -> std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>> + std::marker::Send;
         /// Makes a new key on the node and gives a signing request for it.
-        async fn make_signing_request(
+        fn make_signing_request(
             &self,
             request: tonic::Request<super::MakeSigningRequestRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::MakeSigningRequestResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Installs the certificate for the newest key; connections made from now on use it.
-        async fn install_certificate(
+        fn install_certificate(
             &self,
             request: tonic::Request<super::InstallCertificateRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::InstallCertificateResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// The node left the cluster: certificate and facts are deleted; the daemon goes back to unenrolled.
-        async fn leave(
+        fn leave(
             &self,
             request: tonic::Request<super::LeaveRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaveResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::LeaveResponse>, tonic::Status>> + std::marker::Send;
         /// By the node's own socket alone: it obeys the holder of this key from now on, in whatever epoch.
-        async fn trust_master(
+        fn trust_master(
             &self,
             request: tonic::Request<super::TrustMasterRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::TrustMasterResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Runs the site's command that makes sure that another node is off, and answers when it has ended. It is killed when the caller has
         /// not renewed the call for 3 s or ends it, and when another master greets this node.
-        async fn fence(
+        fn fence(
             &self,
             request: tonic::Request<tonic::Streaming<super::FenceRequest>>,
-        ) -> std::result::Result<tonic::Response<super::FenceResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::FenceResponse>, tonic::Status>> + std::marker::Send;
         /// This host has the master address, and no other one, until 3 s have passed without another call, or another master greets this
         /// node. Answers when that is so.
-        async fn hold_address(
+        fn hold_address(
             &self,
             request: tonic::Request<super::HoldAddressRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::HoldAddressResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     #[derive(Debug)]
     pub struct AgentServiceServer<T> {
@@ -4446,7 +4442,6 @@ pub mod backup_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with BackupServiceServer.
-    #[async_trait]
     pub trait BackupService: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Backup method.
         type BackupStream: tonic::codegen::tokio_stream::Stream<
@@ -4456,19 +4451,19 @@ pub mod backup_service_server {
             + 'static;
         /// The store as it is at one moment, examined before it is sent. Jobs go on meanwhile. RESOURCE_EXHAUSTED while another
         /// backup is being sent.
-        async fn backup(
+        fn backup(
             &self,
             request: tonic::Request<super::BackupRequest>,
-        ) -> std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>> + std::marker::Send;
         /// The cluster's private keys, which no backup holds. By the master's own socket only: whoever has them is the master for every
         /// node, also after his own access has ended.
-        async fn export_keys(
+        fn export_keys(
             &self,
             request: tonic::Request<super::ExportKeysRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ExportKeysResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     #[derive(Debug)]
     pub struct BackupServiceServer<T> {
@@ -5569,7 +5564,6 @@ pub mod command_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with CommandServiceServer.
-    #[async_trait]
     pub trait CommandService: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the RunCommand method.
         type RunCommandStream: tonic::codegen::tokio_stream::Stream<
@@ -5579,18 +5573,18 @@ pub mod command_service_server {
             + 'static;
         /// Runs a program on nodes, in parallel; each node's answer comes when it is there. One that is not listed is
         /// FAILED_PRECONDITION. Whoever goes away ends the command.
-        async fn run_command(
+        fn run_command(
             &self,
             request: tonic::Request<super::RunCommandRequest>,
-        ) -> std::result::Result<tonic::Response<Self::RunCommandStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RunCommandStream>, tonic::Status>> + std::marker::Send;
         /// Copies a file to nodes, in parallel. The first message is the start, the others hold the content.
-        async fn copy_file(
+        fn copy_file(
             &self,
             request: tonic::Request<tonic::Streaming<super::CopyFilePart>>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CopyFileResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// The master's.
     #[derive(Debug)]
@@ -5954,18 +5948,17 @@ pub mod node_command_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeCommandServiceServer.
-    #[async_trait]
     pub trait NodeCommandService: std::marker::Send + std::marker::Sync + 'static {
         /// Runs a program without a shell, with a cleared environment and in a session of its own. A repeat runs it again.
-        async fn run(
+        fn run(
             &self,
             request: tonic::Request<super::RunRequest>,
-        ) -> std::result::Result<tonic::Response<super::CommandResult>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::CommandResult>, tonic::Status>> + std::marker::Send;
         /// Writes a file beside its place and renames it. The first message is the start, the others hold the content.
-        async fn put_file(
+        fn put_file(
             &self,
             request: tonic::Request<tonic::Streaming<super::PutFilePart>>,
-        ) -> std::result::Result<tonic::Response<super::PutFileResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::PutFileResponse>, tonic::Status>> + std::marker::Send;
     }
     /// A node's, for the master.
     #[derive(Debug)]
@@ -6463,13 +6456,12 @@ pub mod enrolment_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with EnrolmentServiceServer.
-    #[async_trait]
     pub trait EnrolmentService: std::marker::Send + std::marker::Sync + 'static {
         /// A new host asks to join; the token is used up when this answers.
-        async fn enrol(
+        fn enrol(
             &self,
             request: tonic::Request<super::EnrolRequest>,
-        ) -> std::result::Result<tonic::Response<super::EnrolResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::EnrolResponse>, tonic::Status>> + std::marker::Send;
         /// Server streaming response type for the Collect method.
         type CollectStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::CollectEvent, tonic::Status>,
@@ -6477,10 +6469,10 @@ pub mod enrolment_service_server {
             + std::marker::Send
             + 'static;
         /// Waits for the decision on a pending host: one event at once, then one at each change; ends after a certificate.
-        async fn collect(
+        fn collect(
             &self,
             request: tonic::Request<super::CollectRequest>,
-        ) -> std::result::Result<tonic::Response<Self::CollectStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::CollectStream>, tonic::Status>> + std::marker::Send;
     }
     #[derive(Debug)]
     pub struct EnrolmentServiceServer<T> {
@@ -6866,30 +6858,29 @@ pub mod token_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with TokenServiceServer.
-    #[async_trait]
     pub trait TokenService: std::marker::Send + std::marker::Sync + 'static {
-        async fn create_token(
+        fn create_token(
             &self,
             request: tonic::Request<super::CreateTokenRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CreateTokenResponse>,
             tonic::Status,
-        >;
-        async fn list_pending(
+        >> + std::marker::Send;
+        fn list_pending(
             &self,
             request: tonic::Request<super::ListPendingRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListPendingResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Forgets a pending host: another one can ask under its name.
-        async fn reject_pending(
+        fn reject_pending(
             &self,
             request: tonic::Request<super::RejectPendingRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::RejectPendingResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// For admins; operators, who add hosts, see which ones are pending.
     #[derive(Debug)]
@@ -7675,7 +7666,6 @@ pub mod hook_runs_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with HookRunsServiceServer.
-    #[async_trait]
     pub trait HookRunsService: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the RunAgain method.
         type RunAgainStream: tonic::codegen::tokio_stream::Stream<
@@ -7686,27 +7676,27 @@ pub mod hook_runs_service_server {
         /// Runs one script on a node with the environment that was recorded with a job, for real. It is no part of that job. Ends
         /// with the caller. The last event is the script's end; a job, a node or a script that is not there is NOT_FOUND, what
         /// can't be run, and a node that gives no answer, FAILED_PRECONDITION.
-        async fn run_again(
+        fn run_again(
             &self,
             request: tonic::Request<super::RunAgainRequest>,
-        ) -> std::result::Result<tonic::Response<Self::RunAgainStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RunAgainStream>, tonic::Status>> + std::marker::Send;
         /// What scripts did for jobs, archived ones included; the newest job first.
-        async fn list_hook_runs(
+        fn list_hook_runs(
             &self,
             request: tonic::Request<super::ListHookRunsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListHookRunsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// What hook directories were run with for jobs that are over, and what their scripts answered: all that is needed to run them
         /// again elsewhere. The newest job first, in parts.
-        async fn list_hook_cases(
+        fn list_hook_cases(
             &self,
             request: tonic::Request<super::ListHookCasesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListHookCasesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the Rehearse method.
         type RehearseStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::RehearseReport, tonic::Status>,
@@ -7714,10 +7704,10 @@ pub mod hook_runs_service_server {
             + std::marker::Send
             + 'static;
         /// Tries hook scripts on recorded cases in a copy of a node, one rehearsal at a time on each. Ends with the caller.
-        async fn rehearse(
+        fn rehearse(
             &self,
             request: tonic::Request<tonic::Streaming<super::RehearseInput>>,
-        ) -> std::result::Result<tonic::Response<Self::RehearseStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RehearseStream>, tonic::Status>> + std::marker::Send;
     }
     #[derive(Debug)]
     pub struct HookRunsServiceServer<T> {
@@ -8367,32 +8357,31 @@ pub mod image_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ImageServiceServer.
-    #[async_trait]
     pub trait ImageService: std::marker::Send + std::marker::Sync + 'static {
         /// Fails if an upload for this name would be refused.
-        async fn check_image_name(
+        fn check_image_name(
             &self,
             request: tonic::Request<super::CheckImageNameRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CheckImageNameResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Stores a file on a node, which validates it. The messages are a start, any number of chunks, and an end.
-        async fn upload_image(
+        fn upload_image(
             &self,
             request: tonic::Request<tonic::Streaming<super::UploadImageRequest>>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::UploadImageResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Deletes an upload for which no job was created. Nodes do this themselves after 24 hours.
-        async fn discard_upload(
+        fn discard_upload(
             &self,
             request: tonic::Request<super::DiscardUploadRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DiscardUploadResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Served by the master. An upload becomes an image through the operation OsAdd.
     #[derive(Debug)]
@@ -8853,16 +8842,15 @@ pub mod node_image_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeImageServiceServer.
-    #[async_trait]
     pub trait NodeImageService: std::marker::Send + std::marker::Sync + 'static {
         /// Receives an upload, or the copy of an image. Nothing is kept unless the end arrives and the file is valid.
-        async fn store_image(
+        fn store_image(
             &self,
             request: tonic::Request<tonic::Streaming<super::StoreImageRequest>>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::StoreImageResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the SendImage method.
         type SendImageStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::FileChunk, tonic::Status>,
@@ -8870,26 +8858,26 @@ pub mod node_image_service_server {
             + std::marker::Send
             + 'static;
         /// Sends the file of an image.
-        async fn send_image(
+        fn send_image(
             &self,
             request: tonic::Request<super::NodeImageRequest>,
-        ) -> std::result::Result<tonic::Response<Self::SendImageStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::SendImageStream>, tonic::Status>> + std::marker::Send;
         /// Compares the file of an image with its digest, and deletes it if it is damaged.
-        async fn check_image(
+        fn check_image(
             &self,
             request: tonic::Request<super::NodeImageRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CheckImageResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Deletes an image or an upload, if it exists.
-        async fn delete_image(
+        fn delete_image(
             &self,
             request: tonic::Request<super::DeleteImageRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DeleteImageResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Served by muster-noded, called by the master.
     #[derive(Debug)]
@@ -9492,25 +9480,24 @@ pub mod placement_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
-    #[async_trait]
     pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
         /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
-        async fn plan_balance(
+        fn plan_balance(
             &self,
             request: tonic::Request<super::PlanBalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status>;
-        async fn get_capacity(
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status>> + std::marker::Send;
+        fn get_capacity(
             &self,
             request: tonic::Request<super::GetCapacityRequest>,
-        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::Capacity>, tonic::Status>> + std::marker::Send;
         /// Writes the cluster in the text format of Ganeti's htools.
-        async fn export_state(
+        fn export_state(
             &self,
             request: tonic::Request<super::ExportStateRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ExportStateResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Reads the committed configuration and changes nothing. The master serves one call at a time.
     #[derive(Debug)]
@@ -11359,13 +11346,12 @@ pub mod operation_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with OperationServiceServer.
-    #[async_trait]
     pub trait OperationService: std::marker::Send + std::marker::Sync + 'static {
         /// Submits an operation; when this answers, the job is durable.
-        async fn submit(
+        fn submit(
             &self,
             request: tonic::Request<super::SubmitRequest>,
-        ) -> std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>> + std::marker::Send;
     }
     /// Clients built on gRPC's C core (Python, Ruby, C++) must set `grpc.default_authority` on the master's unix socket.
     #[derive(Debug)]
@@ -12418,19 +12404,18 @@ pub mod job_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with JobServiceServer.
-    #[async_trait]
     pub trait JobService: std::marker::Send + std::marker::Sync + 'static {
-        async fn get_job(
+        fn get_job(
             &self,
             request: tonic::Request<super::GetJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::Job>, tonic::Status>;
-        async fn list_jobs(
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::Job>, tonic::Status>> + std::marker::Send;
+        fn list_jobs(
             &self,
             request: tonic::Request<super::ListJobsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListJobsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the FollowJob method.
         type FollowJobStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::JobEvent, tonic::Status>,
@@ -12438,43 +12423,43 @@ pub mod job_service_server {
             + std::marker::Send
             + 'static;
         /// What happened so far, then what happens, to the job's end; the last event holds the whole job.
-        async fn follow_job(
+        fn follow_job(
             &self,
             request: tonic::Request<super::FollowJobRequest>,
-        ) -> std::result::Result<tonic::Response<Self::FollowJobStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::FollowJobStream>, tonic::Status>> + std::marker::Send;
         /// At once for a queued or waiting job; a running one stops at its next safe point and undoes.
-        async fn cancel_job(
+        fn cancel_job(
             &self,
             request: tonic::Request<super::CancelJobRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CancelJobResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Runs the pre hooks of a deferred job again now.
-        async fn retry_job(
+        fn retry_job(
             &self,
             request: tonic::Request<super::RetryJobRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::RetryJobResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Jobs that are over leave the list; GetJob still finds them.
-        async fn archive_jobs(
+        fn archive_jobs(
             &self,
             request: tonic::Request<super::ArchiveJobsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ArchiveJobsResponse>,
             tonic::Status,
-        >;
-        async fn get_queue(
+        >> + std::marker::Send;
+        fn get_queue(
             &self,
             request: tonic::Request<super::GetQueueRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status>> + std::marker::Send;
         /// Drains the queue (no job is taken) or pauses it (no job starts), or ends that.
-        async fn set_queue(
+        fn set_queue(
             &self,
             request: tonic::Request<super::SetQueueRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status>> + std::marker::Send;
     }
     #[derive(Debug)]
     pub struct JobServiceServer<T> {
@@ -13122,21 +13107,20 @@ pub mod job_filter_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with JobFilterServiceServer.
-    #[async_trait]
     pub trait JobFilterService: std::marker::Send + std::marker::Sync + 'static {
-        async fn list_job_filters(
+        fn list_job_filters(
             &self,
             request: tonic::Request<super::ListJobFiltersRequest>,
-        ) -> std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>> + std::marker::Send;
         /// Adds a filter, or replaces the one with its UUID.
-        async fn put_job_filter(
+        fn put_job_filter(
             &self,
             request: tonic::Request<super::JobFilter>,
-        ) -> std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>;
-        async fn delete_job_filter(
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>> + std::marker::Send;
+        fn delete_job_filter(
             &self,
             request: tonic::Request<super::DeleteJobFilterRequest>,
-        ) -> std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>> + std::marker::Send;
     }
     /// Rules that accept, pause, reject or throttle jobs. Each call answers with all filters, in the order in which they are tried.
     #[derive(Debug)]
@@ -13681,36 +13665,35 @@ pub mod master_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with MasterServiceServer.
-    #[async_trait]
     pub trait MasterService: std::marker::Send + std::marker::Sync + 'static {
         /// A message of the protocol by which they agree.
-        async fn exchange(
+        fn exchange(
             &self,
             request: tonic::Request<super::GroupMessage>,
-        ) -> std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status>> + std::marker::Send;
         /// A whole copy of the configuration, for one that lacks more than the others' logs have.
-        async fn take_copy(
+        fn take_copy(
             &self,
             request: tonic::Request<tonic::Streaming<super::CopyPart>>,
-        ) -> std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status>> + std::marker::Send;
         /// A daemon that waits is to become one of them.
-        async fn invite(
+        fn invite(
             &self,
             request: tonic::Request<super::InviteRequest>,
-        ) -> std::result::Result<tonic::Response<super::InviteResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::InviteResponse>, tonic::Status>> + std::marker::Send;
         /// A daemon is none of them any more: it forgets its copy, and waits.
-        async fn dismiss(
+        fn dismiss(
             &self,
             request: tonic::Request<super::DismissRequest>,
-        ) -> std::result::Result<tonic::Response<super::DismissResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::DismissResponse>, tonic::Status>> + std::marker::Send;
         /// For people on the daemon's own host: whether the candidates can elect a master, and how this one continues if they can't.
-        async fn take_over(
+        fn take_over(
             &self,
             request: tonic::Request<super::TakeOverRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::TakeOverResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// The method names HandOver and TakeBack, of release 5759b74, must not be used again.
     #[derive(Debug)]
@@ -15949,7 +15932,6 @@ pub mod node_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeServiceServer.
-    #[async_trait]
     pub trait NodeService: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Execute method.
         type ExecuteStream: tonic::codegen::tokio_stream::Stream<
@@ -15959,10 +15941,10 @@ pub mod node_service_server {
             + 'static;
         /// Carries out one call; progress travels as it goes, the last event is the answer.
         /// A repeat of a call id joins the running call or gets the first answer.
-        async fn execute(
+        fn execute(
             &self,
             request: tonic::Request<super::ExecuteRequest>,
-        ) -> std::result::Result<tonic::Response<Self::ExecuteStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ExecuteStream>, tonic::Status>> + std::marker::Send;
         /// Server streaming response type for the ReadImage method.
         type ReadImageStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ImageChunk, tonic::Status>,
@@ -15970,26 +15952,26 @@ pub mod node_service_server {
             + std::marker::Send
             + 'static;
         /// The content of a disk or of a disk image in an export, holes left out.
-        async fn read_image(
+        fn read_image(
             &self,
             request: tonic::Request<super::ReadImageRequest>,
-        ) -> std::result::Result<tonic::Response<Self::ReadImageStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ReadImageStream>, tonic::Status>> + std::marker::Send;
         /// Writes a disk or a disk image in a staged export: the first message names it, the answer comes when all is on stable storage.
-        async fn write_image(
+        fn write_image(
             &self,
             request: tonic::Request<tonic::Streaming<super::WriteImageRequest>>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::WriteImageResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// The OS definitions of this node, the broken ones too.
-        async fn list_oses(
+        fn list_oses(
             &self,
             request: tonic::Request<super::ListOsesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListOsesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the Console method.
         type ConsoleStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ConsoleOutput, tonic::Status>,
@@ -15997,10 +15979,10 @@ pub mod node_service_server {
             + std::marker::Send
             + 'static;
         /// A guest's serial console: the first message names it. One user at a time.
-        async fn console(
+        fn console(
             &self,
             request: tonic::Request<tonic::Streaming<super::ConsoleInput>>,
-        ) -> std::result::Result<tonic::Response<Self::ConsoleStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ConsoleStream>, tonic::Status>> + std::marker::Send;
         /// Server streaming response type for the Screen method.
         type ScreenStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ConsoleOutput, tonic::Status>,
@@ -16008,76 +15990,76 @@ pub mod node_service_server {
             + std::marker::Send
             + 'static;
         /// A connection to a guest's VNC server, without VNC authentication: the first message names the guest.
-        async fn screen(
+        fn screen(
             &self,
             request: tonic::Request<tonic::Streaming<super::ConsoleInput>>,
-        ) -> std::result::Result<tonic::Response<Self::ScreenStream>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ScreenStream>, tonic::Status>> + std::marker::Send;
         /// The logs of a guest that runs on this node, or has run there.
-        async fn read_guest_log(
+        fn read_guest_log(
             &self,
             request: tonic::Request<super::ReadGuestLogRequest>,
-        ) -> std::result::Result<tonic::Response<super::GuestLog>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GuestLog>, tonic::Status>> + std::marker::Send;
         /// Asks the agents of running guests for their addresses, in parallel and with a short timeout.
-        async fn ask_agents(
+        fn ask_agents(
             &self,
             request: tonic::Request<super::AskAgentsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::AskAgentsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Ends write guards, for which the masters have committed degrade permits.
-        async fn grant_permits(
+        fn grant_permits(
             &self,
             request: tonic::Request<super::GrantPermitsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::GrantPermitsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Looks for signs of life of another node's host, for at most 2 s.
-        async fn probe_host(
+        fn probe_host(
             &self,
             request: tonic::Request<super::ProbeHostRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ProbeHostResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists the node's records of volumes and replicas, without touching any storage.
-        async fn list_labels(
+        fn list_labels(
             &self,
             request: tonic::Request<super::ListLabelsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListLabelsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Reports on a storage pool, without changing it.
-        async fn query_pool(
+        fn query_pool(
             &self,
             request: tonic::Request<super::QueryPoolRequest>,
-        ) -> std::result::Result<tonic::Response<super::PoolReport>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::PoolReport>, tonic::Status>> + std::marker::Send;
         /// Reads the manifest of an export that is to be imported from a directory.
-        async fn read_manifest(
+        fn read_manifest(
             &self,
             request: tonic::Request<super::ReadManifestRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ReadManifestResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Lists the plain exports and the generations in the export directory. Since protocol 4.
-        async fn list_backups(
+        fn list_backups(
             &self,
             request: tonic::Request<super::ListBackupsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListBackupsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Reads the files of a Ganeti on this host.
-        async fn read_ganeti(
+        fn read_ganeti(
             &self,
             request: tonic::Request<super::ReadGanetiRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ReadGanetiResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     #[derive(Debug)]
     pub struct NodeServiceServer<T> {
@@ -17161,24 +17143,23 @@ pub mod watcher_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with WatcherServiceServer.
-    #[async_trait]
     pub trait WatcherService: std::marker::Send + std::marker::Sync + 'static {
-        async fn get_watcher(
+        fn get_watcher(
             &self,
             request: tonic::Request<super::GetWatcherRequest>,
-        ) -> std::result::Result<tonic::Response<super::WatcherInfo>, tonic::Status>;
-        async fn set_watcher(
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::WatcherInfo>, tonic::Status>> + std::marker::Send;
+        fn set_watcher(
             &self,
             request: tonic::Request<super::SetWatcherRequest>,
-        ) -> std::result::Result<tonic::Response<super::WatcherInfo>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::WatcherInfo>, tonic::Status>> + std::marker::Send;
         /// Compares the configuration with the guests, disks and backups that the nodes have now.
-        async fn compare_with_nodes(
+        fn compare_with_nodes(
             &self,
             request: tonic::Request<super::CompareWithNodesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::CompareWithNodesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Not jobs: they work while the queue is drained.
     #[derive(Debug)]
@@ -18817,91 +18798,90 @@ pub mod query_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with QueryServiceServer.
-    #[async_trait]
     pub trait QueryService: std::marker::Send + std::marker::Sync + 'static {
-        async fn get_cluster(
+        fn get_cluster(
             &self,
             request: tonic::Request<super::GetClusterRequest>,
-        ) -> std::result::Result<tonic::Response<super::ClusterInfo>, tonic::Status>;
-        async fn list_nodes(
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ClusterInfo>, tonic::Status>> + std::marker::Send;
+        fn list_nodes(
             &self,
             request: tonic::Request<super::ListNodesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListNodesResponse>,
             tonic::Status,
-        >;
-        async fn list_instances(
+        >> + std::marker::Send;
+        fn list_instances(
             &self,
             request: tonic::Request<super::ListInstancesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListInstancesResponse>,
             tonic::Status,
-        >;
-        async fn list_exports(
+        >> + std::marker::Send;
+        fn list_exports(
             &self,
             request: tonic::Request<super::ListExportsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListExportsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Groups of nodes.
-        async fn list_groups(
+        fn list_groups(
             &self,
             request: tonic::Request<super::ListGroupsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListGroupsResponse>,
             tonic::Status,
-        >;
-        async fn list_networks(
+        >> + std::marker::Send;
+        fn list_networks(
             &self,
             request: tonic::Request<super::ListNetworksRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListNetworksResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Tags, with what has them.
-        async fn list_tags(
+        fn list_tags(
             &self,
             request: tonic::Request<super::ListTagsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListTagsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Per node: what would run and what is skipped.
-        async fn list_node_hooks(
+        fn list_node_hooks(
             &self,
             request: tonic::Request<super::ListNodeHooksRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListNodeHooksResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// What hook scripts an operation would run now, on which nodes, with which environment. Nothing is run, locked or
         /// changed; an operation that would be refused is FAILED_PRECONDITION, with the refusal's words.
-        async fn explain(
+        fn explain(
             &self,
             request: tonic::Request<super::ExplainRequest>,
-        ) -> std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>> + std::marker::Send;
         /// Checks the whole cluster.
-        async fn verify(
+        fn verify(
             &self,
             request: tonic::Request<super::VerifyRequest>,
-        ) -> std::result::Result<tonic::Response<super::VerifyResponse>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::VerifyResponse>, tonic::Status>> + std::marker::Send;
         /// The OS definitions of each node.
-        async fn list_node_oses(
+        fn list_node_oses(
             &self,
             request: tonic::Request<super::ListNodeOsesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListNodeOsesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// What the master has counted since it began, for monitoring.
-        async fn get_metrics(
+        fn get_metrics(
             &self,
             request: tonic::Request<super::GetMetricsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::GetMetricsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the WatchCluster method.
         type WatchClusterStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ClusterChange, tonic::Status>,
@@ -18909,13 +18889,13 @@ pub mod query_service_server {
             + std::marker::Send
             + 'static;
         /// Tells what has changed, at once and then a few times a second at most.
-        async fn watch_cluster(
+        fn watch_cluster(
             &self,
             request: tonic::Request<super::WatchClusterRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<Self::WatchClusterStream>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the InstanceConsole method.
         type InstanceConsoleStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ConsoleOutput, tonic::Status>,
@@ -18923,13 +18903,13 @@ pub mod query_service_server {
             + std::marker::Send
             + 'static;
         /// An instance's serial console: the first message names it.
-        async fn instance_console(
+        fn instance_console(
             &self,
             request: tonic::Request<tonic::Streaming<super::InstanceConsoleInput>>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<Self::InstanceConsoleStream>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// Server streaming response type for the InstanceScreen method.
         type InstanceScreenStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ConsoleOutput, tonic::Status>,
@@ -18937,26 +18917,26 @@ pub mod query_service_server {
             + std::marker::Send
             + 'static;
         /// A connection to an instance's VNC server, without VNC authentication: the first message names the instance.
-        async fn instance_screen(
+        fn instance_screen(
             &self,
             request: tonic::Request<tonic::Streaming<super::InstanceConsoleInput>>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<Self::InstanceScreenStream>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// The console log and QEMU's log of an instance, also while it is down.
-        async fn get_instance_log(
+        fn get_instance_log(
             &self,
             request: tonic::Request<super::GetInstanceLogRequest>,
-        ) -> std::result::Result<tonic::Response<super::GuestLog>, tonic::Status>;
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GuestLog>, tonic::Status>> + std::marker::Send;
         /// Lists the storage pools, with what each online node reports of them now.
-        async fn list_pools(
+        fn list_pools(
             &self,
             request: tonic::Request<super::ListPoolsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListPoolsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     #[derive(Debug)]
     pub struct QueryServiceServer<T> {
@@ -20010,16 +19990,15 @@ pub mod schedule_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ScheduleServiceServer.
-    #[async_trait]
     pub trait ScheduleService: std::marker::Send + std::marker::Sync + 'static {
         /// Lists the backup schedules, with the state of each selected instance.
-        async fn list_schedules(
+        fn list_schedules(
             &self,
             request: tonic::Request<super::ListSchedulesRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListSchedulesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     #[derive(Debug)]
     pub struct ScheduleServiceServer<T> {
@@ -20409,39 +20388,38 @@ pub mod summary_service_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SummaryServiceServer.
-    #[async_trait]
     pub trait SummaryService: std::marker::Send + std::marker::Sync + 'static {
         /// All instances, without parameters, snapshots and pending changes. A disk has only its size, a NIC only its IP address,
         /// and a running guest only vcpus, io_error and stats.
-        async fn summarize_instances(
+        fn summarize_instances(
             &self,
             request: tonic::Request<super::SummarizeRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListInstancesResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
         /// All nodes, without host facts, store replica and hook backlog. The state has only memory and disk space.
-        async fn summarize_nodes(
+        fn summarize_nodes(
             &self,
             request: tonic::Request<super::SummarizeRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListNodesResponse>,
             tonic::Status,
-        >;
-        async fn find_jobs(
+        >> + std::marker::Send;
+        fn find_jobs(
             &self,
             request: tonic::Request<super::FindJobsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListJobsResponse>,
             tonic::Status,
-        >;
-        async fn find_exports(
+        >> + std::marker::Send;
+        fn find_exports(
             &self,
             request: tonic::Request<super::FindExportsRequest>,
-        ) -> std::result::Result<
+        ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListExportsResponse>,
             tonic::Status,
-        >;
+        >> + std::marker::Send;
     }
     /// Each method returns a subset of what the full listing with the same response type returns. None contacts a node.
     #[derive(Debug)]

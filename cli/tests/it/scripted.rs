@@ -120,7 +120,6 @@ impl Drop for Master {
 #[derive(Clone)]
 struct Service(Arc<Mutex<Script>>);
 
-#[tonic::async_trait]
 impl operation_service_server::OperationService for Service {
     async fn submit(&self, request: Request<SubmitRequest>) -> Result<Response<SubmitResponse>, Status> {
         let request = request.into_inner();
@@ -136,7 +135,6 @@ impl operation_service_server::OperationService for Service {
     }
 }
 
-#[tonic::async_trait]
 impl job_service_server::JobService for Service {
     type FollowJobStream = ReceiverStream<Result<JobEvent, Status>>;
 
@@ -226,7 +224,6 @@ impl job_service_server::JobService for Service {
     }
 }
 
-#[tonic::async_trait]
 impl query_service_server::QueryService for Service {
     async fn get_cluster(
         &self,

@@ -39,7 +39,6 @@ fn internal(error: impl std::error::Error) -> Status {
     Status::internal(error_chain(&error))
 }
 
-#[tonic::async_trait]
 impl MasterService for CandidateService {
     async fn exchange(
         &self,

@@ -52,7 +52,6 @@ type Turn = MutexGuard<'static, ()>;
 type Made = (std::fs::File, Contents, Turn);
 type Chunks = Pin<Box<dyn Stream<Item = Result<BackupChunk, Status>> + Send>>;
 
-#[tonic::async_trait]
 impl BackupService for Backups {
     type BackupStream = Chunks;
 

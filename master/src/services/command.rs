@@ -81,7 +81,6 @@ fn line(argv: &[String]) -> String {
     argv.join(" ")
 }
 
-#[tonic::async_trait]
 impl CommandService for Commands {
     type RunCommandStream = Results;
 

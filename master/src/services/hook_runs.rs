@@ -46,7 +46,6 @@ pub(crate) struct HookRuns {
     pub(crate) data_dir: PathBuf,
 }
 
-#[tonic::async_trait]
 impl HookRunsService for HookRuns {
     type RunAgainStream = Events;
 

@@ -33,7 +33,6 @@ pub(crate) struct HookSetsGrpc(pub(crate) Arc<HookSets>);
 
 type EventSender = mpsc::Sender<Result<v1::SyncHookSetEvent, Status>>;
 
-#[tonic::async_trait]
 impl HookSetService for HookSetsGrpc {
     type SyncHookSetStream = ReceiverStream<Result<v1::SyncHookSetEvent, Status>>;
 

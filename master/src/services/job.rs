@@ -59,7 +59,6 @@ pub(super) async fn list(
 
 pub(crate) struct Jobs(pub(crate) ClusterHandle);
 
-#[tonic::async_trait]
 impl JobService for Jobs {
     async fn get_job(&self, request: Request<v1::GetJobRequest>) -> Result<Response<v1::Job>, Status> {
         let id = request.into_inner().id;

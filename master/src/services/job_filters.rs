@@ -33,7 +33,6 @@ impl JobFilters {
     }
 }
 
-#[tonic::async_trait]
 impl JobFilterService for JobFilters {
     async fn list_job_filters(&self, _: Request<v1::ListJobFiltersRequest>) -> Answer {
         self.list_after(None).await

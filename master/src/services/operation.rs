@@ -20,7 +20,6 @@ use crate::{
 
 pub(crate) struct Operations(pub(crate) Arc<Master>);
 
-#[tonic::async_trait]
 impl OperationService for Operations {
     async fn submit(
         &self,

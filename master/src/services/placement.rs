@@ -89,7 +89,6 @@ async fn capacity(
     Ok(v1::Capacity { warnings, ..counted.into() })
 }
 
-#[tonic::async_trait]
 impl PlacementService for Placement {
     async fn plan_balance(
         &self,

@@ -49,7 +49,6 @@ pub(crate) struct Queries {
     pub(crate) master: Arc<Master>,
 }
 
-#[tonic::async_trait]
 impl QueryService for Queries {
     async fn get_cluster(
         &self,

@@ -13,7 +13,6 @@ use crate::leader::state::LeaderState;
 
 pub(super) struct Schedules(pub(super) Arc<LeaderState>);
 
-#[tonic::async_trait]
 impl ScheduleService for Schedules {
     async fn list_schedules(
         &self,

@@ -45,7 +45,6 @@ impl Summaries {
     }
 }
 
-#[tonic::async_trait]
 impl SummaryService for Summaries {
     async fn summarize_instances(
         &self,

@@ -33,7 +33,6 @@ pub(super) struct WatcherGrpc {
     pub(super) recovery: Arc<Recovery>,
 }
 
-#[tonic::async_trait]
 impl WatcherService for WatcherGrpc {
     async fn get_watcher(
         &self,

@@ -73,7 +73,6 @@ impl Master {
 
 struct Service(Arc<Master>);
 
-#[tonic::async_trait]
 impl EnrolmentService for Service {
     type CollectStream = ReceiverStream<Result<v1::CollectEvent, Status>>;
 

@@ -163,7 +163,6 @@ fn send(
     Ok(())
 }
 
-#[tonic::async_trait]
 impl NodeImageService for ImageGrpc {
     type SendImageStream = Events<v1::FileChunk>;
 

@@ -35,7 +35,6 @@ fn ensure_local<T>(request: &Request<T>) -> Result<(), Status> {
     }
 }
 
-#[tonic::async_trait]
 impl HostShutdownService for HostShutdownGrpc {
     type StopGuestsStream = Events<v1::StoppedGuest>;
 

@@ -48,7 +48,6 @@ pub fn token_server(enrolment: &Arc<Enrolment>) -> TokenServiceServer<impl Token
     TokenServiceServer::new(Services(enrolment.clone()))
 }
 
-#[tonic::async_trait]
 impl EnrolmentService for HostServices {
     async fn enrol(&self, request: Request<EnrolRequest>) -> Result<Response<EnrolResponse>, Status> {
         let source = Peer::of(&request)?.address();
@@ -83,7 +82,6 @@ impl EnrolmentService for HostServices {
     }
 }
 
-#[tonic::async_trait]
 impl TokenService for Services {
     async fn create_token(
         &self,

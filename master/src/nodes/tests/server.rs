@@ -267,7 +267,6 @@ fn follow<T: Clone + Send + Sync + 'static>(
     ReceiverStream::new(receiver).boxed()
 }
 
-#[tonic::async_trait]
 impl AgentService for TestNode {
     type WatchStream = Answers<v1::NodeState>;
 
@@ -379,7 +378,6 @@ impl AgentService for TestNode {
     }
 }
 
-#[tonic::async_trait]
 impl HookService for TestNode {
     type RunHooksStream = Answers<v1::RunHooksEvent>;
 
@@ -448,7 +446,6 @@ impl HookService for TestNode {
     }
 }
 
-#[tonic::async_trait]
 impl NodeService for TestNode {
     type ExecuteStream = Answers<v1::ExecuteEvent>;
     type ReadImageStream = Answers<v1::ImageChunk>;

@@ -90,7 +90,6 @@ fn node_failed(client: &NodeClient) -> impl Fn(CallError) -> Status {
     move |error| Status::failed_precondition(format!("{}: {error}", client.name()))
 }
 
-#[tonic::async_trait]
 impl ImageService for Images {
     async fn check_image_name(
         &self,

@@ -21,7 +21,6 @@ use crate::Failure;
 
 struct Serving;
 
-#[tonic::async_trait]
 impl OperationService for Serving {
     async fn submit(&self, _request: Request<SubmitRequest>) -> Result<Response<SubmitResponse>, Status> {
         Ok(Response::new(SubmitResponse { job_id: 1 }))
