@@ -8,6 +8,7 @@ mod guest;
 mod instance;
 mod instances;
 mod lookup;
+mod main_pools;
 mod node_mode;
 mod policy;
 mod roll;
@@ -50,6 +51,7 @@ pub use self::{
     unconfirmed::Unconfirmed,
 };
 pub use by_node::InstancesByNode;
+pub use main_pools::MainPools;
 
 /// The cluster configuration. Cloning is cheap, because large collections are shared.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -2,7 +2,6 @@
 
 mod kind;
 mod label;
-mod main_pools;
 mod params;
 mod pools;
 mod request;
@@ -12,7 +11,6 @@ mod volume;
 
 pub use kind::{KINDS, Kind, PoolKind};
 pub use label::{ExpectedDisk, VolumeLabel, VolumeOwner, VolumeUse};
-pub use main_pools::MainPools;
 pub use params::{PoolParam, PoolParams};
 pub use pools::{Pool, PoolName, Pools};
 pub use request::VolumeRequest;

@@ -9,10 +9,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use muster_core::{
     locks::LockMode,
-    model::{Cluster, Instance, InstancesByNode, Node},
+    model::{Cluster, Instance, InstancesByNode, MainPools, Node},
     names::{self, InstanceName, NodeName},
     placement::limits_of,
-    storage::MainPools,
 };
 use muster_host::wall_clock_ms;
 use muster_proto::{

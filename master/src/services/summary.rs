@@ -7,8 +7,7 @@ use std::{
 
 use muster_core::{
     engine::Ending,
-    model::{Cluster, Instance, InstancesByNode},
-    storage::MainPools,
+    model::{Cluster, Instance, InstancesByNode, MainPools},
 };
 use muster_proto::{
     convert::backup::export_infos,

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use muster_core::{
-    model::{Cluster, Node},
-    storage::MainPools,
-};
+use muster_core::model::{Cluster, MainPools, Node};
 use muster_proto::v1;
 use tokio::time::timeout;
 

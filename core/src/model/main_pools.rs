@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use super::{Pool, PoolName};
+use super::{Cluster, Node};
 use crate::{
     disk_template::DiskTemplate,
-    model::{Cluster, Node},
+    storage::{Pool, PoolName},
 };
 
 /// The main pool of each node group.
