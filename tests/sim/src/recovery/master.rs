@@ -10,8 +10,8 @@ use std::{
 use muster_core::{
     calls::{Call, CallAnswer, HostCall, MasterCall, MirrorStatus, NodeCall},
     engine::{
-        Admitted, CallId, Effect, Engine, HooksCall, Input, Job, JobPhase, MASTER_USER, Outcome, Output,
-        Priority, Stored, Submission,
+        Admitted, CallId, CallStep, Effect, Engine, HooksCall, Input, Job, JobPhase, MASTER_USER, Outcome,
+        Output, Priority, Stored, Submission,
     },
     facts::NodeFacts,
     hooks::{HookPhase, HookResult, NodeAnswer, NodeReport},
@@ -162,19 +162,9 @@ impl World {
     fn submit_as(&mut self, user: &str, priority: Priority, op: Op) -> u64 {
         let (id, _, context) = self.draw();
         self.note(format!("job {id}: {}", op.title()));
-        let is_weakened = op.is_recovery() && self.is(Weakening::CommitDoesNotCheckAgain);
         self.input(
             Submission { context, user: user.to_owned(), priority, ..Submission::example(id, op) }.into(),
         );
-        if is_weakened {
-            self.reload(|stored| {
-                for job in &mut stored.jobs {
-                    if let JobPhase::Working { prepared, .. } = &mut job.phase {
-                        prepared.plan.condition = None;
-                    }
-                }
-            });
-        }
         id
     }
 
@@ -289,6 +279,17 @@ impl World {
                 ..HookResult::default()
             });
             self.input(Input::HooksAnswered(call.id, NodeReport { node: call.node, answer, duration_ms: 0 }));
+            // A recovery has its plan once the placement scripts have answered.
+            let is_recovery = self.engine.job(call.id.job).is_some_and(|job| job.submission.op.is_recovery());
+            if is_recovery && call.id.step == CallStep::Place && self.is(Weakening::CommitDoesNotCheckAgain) {
+                self.reload(|stored| {
+                    for job in &mut stored.jobs {
+                        if let JobPhase::Working { prepared, .. } = &mut job.phase {
+                            prepared.plan.condition = None;
+                        }
+                    }
+                });
+            }
         }
         for (id, call, began) in std::mem::take(&mut self.leader.calls) {
             let answer = match &call {
