@@ -12,6 +12,7 @@ mod v2;
 use std::{
     borrow::Cow,
     collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
 };
 
 use crate::{
@@ -299,6 +300,16 @@ pub fn prepared_examples(version: HooksVersion, dry_run: bool) -> Vec<(&'static 
 impl Reference {
     /// An interface version, from the operations table and its examples.
     pub fn new(version: HooksVersion) -> Self {
+        // Deriving it plans every example, and a daemon needs it for each hook set that it checks.
+        static V1: LazyLock<Reference> = LazyLock::new(|| Reference::derive(HooksVersion::V1));
+        static V2: LazyLock<Reference> = LazyLock::new(|| Reference::derive(HooksVersion::V2));
+        match version {
+            HooksVersion::V1 => V1.clone(),
+            HooksVersion::V2 => V2.clone(),
+        }
+    }
+
+    fn derive(version: HooksVersion) -> Self {
         let mut examples: BTreeMap<&str, Vec<Prepared>> = BTreeMap::new();
         for (op_id, prepared) in prepared_examples(version, false) {
             examples.entry(op_id).or_default().push(prepared);
