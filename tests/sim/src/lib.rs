@@ -40,6 +40,7 @@ pub mod recovery;
 mod rolls;
 mod run;
 mod scripts;
+mod shortcuts;
 mod stops;
 mod storage;
 mod tracks;

@@ -19,6 +19,7 @@ use super::{
     event::{Event, NodeId},
     mutation::Mutation,
     process::{Process, SimDriver, node_id},
+    shortcuts,
     world::Simulation,
 };
 
@@ -94,6 +95,9 @@ impl Simulation {
         let driver: SimDriver =
             Driver::new(local, loaded, store, clock, self.ids.clone(), Failpoints::default());
         let mut process = Process::new(driver, self.master, incarnation, cluster);
+        if shortcuts::apply_to(&self.options) {
+            shortcuts::take(&mut process.driver);
+        }
         process.alive = alive;
         (process.uuids, process.backlog) = (uuids, backlog);
         self.process = Some(process);
@@ -197,6 +201,9 @@ impl Simulation {
         process.flush_due = false;
         for command in std::mem::take(&mut process.inbox) {
             process.driver.handle(command);
+            if shortcuts::apply_to(&self.options) {
+                shortcuts::take(&mut process.driver);
+            }
         }
         if death == Some(Death::BeforeFlush) {
             return self.kill_master("before the flush");
@@ -204,7 +211,12 @@ impl Simulation {
         if let Some(Death::Commit(fault)) = death {
             self.disk.borrow_mut().set_fault(Some(fault));
         }
-        let flushed = process.driver.flush();
+        let mut flushed = process.driver.flush();
+        if let Ok(released) = &mut flushed
+            && shortcuts::apply_to(&self.options)
+        {
+            released.effects.retain(|effect| !shortcuts::is_answered(effect));
+        }
         self.disk.borrow_mut().set_fault(None);
         let applied = self.disk.borrow_mut().take_applied();
         self.see_commits(&applied);
