@@ -2,7 +2,7 @@
 
 use muster_proto::v1::JobStatus;
 
-use super::cluster_with_web1;
+use super::{cluster_with_web1, reach::full_listener};
 use crate::{
     ask::is_ended,
     certificates::remote,
@@ -63,10 +63,12 @@ fn p4_no_command_and_no_reconciler_moves_an_instance_to_a_vetoed_node() {
     cluster.ok("cluster balance -f --only-violations").says(&["Nothing to move", "Violations: 1"]);
     cluster.ok("instance modify -B required_nodes=default web1");
 
-    // A node that hangs denies nothing and is asked for nothing, so its other instance is recovered.
+    // A dead host denies nothing, so its other instance is recovered. As after a power loss, connections to it
+    // time out. A paused daemon would not do: its kernel accepts connections, which is a sign of life.
     cluster.ok(&format!("{add} -n node4:node2 web2"));
     let before = cluster.last_job().id;
-    cluster.devcluster(&["pause", "node4"]).exits(0);
+    cluster.devcluster(&["kill", "node4"]).exits(0);
+    let _silent = full_listener(format!("{}:1811", cluster.address(4)).parse().unwrap());
     wait_for("web2 is recovered", || cluster.instance("web2").primary == "node2");
     let denied = || {
         cluster
@@ -77,7 +79,6 @@ fn p4_no_command_and_no_reconciler_moves_an_instance_to_a_vetoed_node() {
     wait_for("the recovery of web1 has ended", || denied().is_some());
     cluster.ok(&format!("job info {}", denied().unwrap().id)).says(&veto);
     assert_eq!(cluster.instance("web1").primary, "node4");
-    cluster.devcluster(&["resume", "node4"]).exits(0);
 }
 
 #[test]

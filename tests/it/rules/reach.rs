@@ -55,7 +55,7 @@ fn r3_a_stopped_daemon_denies_nothing() {
 }
 
 /// A listener that completes no connection: its queue of length 0 is full.
-fn full_listener(address: SocketAddr) -> (OwnedFd, Vec<TcpStream>) {
+pub(super) fn full_listener(address: SocketAddr) -> (OwnedFd, Vec<TcpStream>) {
     let listener = socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
     sockopt::set_socket_reuseaddr(&listener, true).unwrap();
     bind(&listener, &address).unwrap();
