@@ -148,7 +148,7 @@ impl Run {
         if flags.submit {
             return Ok(());
         }
-        self.follow(master, plan, if flags.verbose { Detail::Everything } else { Detail::Brief }).await?;
+        self.follow(master, plan, &flags).await.inspect_err(|_| self.note_unwatched())?;
         self.workflow.finish(master, &flags).await?;
         let (done, all) = (self.ended.iter().filter(|job| denial::succeeded(job)).count(), plan.steps.len());
         if done == all {
@@ -162,17 +162,27 @@ impl Run {
     }
 
     /// Follows the steps, up to the end of a batch in which one fails.
-    async fn follow(&mut self, master: &Master, plan: &BalancePlan, detail: Detail) -> Result<(), Failure> {
+    async fn follow(
+        &mut self,
+        master: &Master,
+        plan: &BalancePlan,
+        flags: &OperationFlags,
+    ) -> Result<(), Failure> {
+        let detail = if flags.verbose { Detail::Everything } else { Detail::Brief };
         let mut batch = None;
-        for ((number, step), &id) in (1..).zip(&plan.steps).zip(&self.workflow.ids) {
+        for (number, step) in (1..).zip(&plan.steps) {
             if batch.replace(step.batch) != Some(step.batch) && !self.ended.iter().all(denial::succeeded) {
                 break;
             }
+            if number == self.workflow.ids.len() && number < plan.steps.len() {
+                // That job runs the rest of a long plan.
+                self.workflow.expand_last(master, flags).await?;
+            }
+            let Some(&id) = self.workflow.ids.get(number - 1) else { break };
             if self.workflow.parent != Some(id) {
                 note(&format!("step {number} of {}: {}, job {id}", plan.steps.len(), step.instance));
             }
-            let job = operation::follow_labeled(true, master, id, detail, None).await;
-            self.ended.push(job.inspect_err(|_| self.note_unwatched())?);
+            self.ended.push(operation::follow_labeled(true, master, id, detail, None).await?);
         }
         Ok(())
     }

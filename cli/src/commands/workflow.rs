@@ -56,6 +56,25 @@ impl Workflow {
         Ok(started)
     }
 
+    /// Replaces the last job, a workflow itself, with its children, unless it ends without any.
+    pub(super) async fn expand_last(
+        &mut self,
+        master: &Master,
+        flags: &OperationFlags,
+    ) -> Result<(), Failure> {
+        let Some(&last) = self.ids.last().filter(|id| self.parent.is_some_and(|parent| parent != **id))
+        else {
+            return Ok(());
+        };
+        let ids = children(master, last, flags).await?;
+        if !ids.is_empty() {
+            ids.iter().for_each(|id| operation::print_job_id(*id, flags));
+            self.ids.pop();
+            self.ids.extend(ids);
+        }
+        Ok(())
+    }
+
     /// Waits for the parent's end hooks, once the children have ended.
     pub(super) async fn finish(&self, master: &Master, flags: &OperationFlags) -> Result<(), Failure> {
         if let Some(id) = self.parent.filter(|_| !flags.submit) {

@@ -107,7 +107,7 @@ pub struct FollowUp {
 
 impl FollowUp {
     /// The most that one plan may have.
-    const COUNT_MAX: usize = 1_000;
+    pub(super) const COUNT_MAX: usize = 1_000;
 
     /// Returns a follow-up that waits for no other.
     pub fn new(op: impl Into<Op>) -> Self {

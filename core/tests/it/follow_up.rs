@@ -3,7 +3,8 @@
 use muster_core::{
     engine::{Engine, ErrorKind, Input, Job, JobPhase, Now, Outcome, Submission},
     hooks::{self, HookPhase, HookResult, NodeAnswer, NodeReport},
-    ops::{ClusterVerify, FollowUp, InstanceFailover, Op, examples},
+    names::{InstanceName, NodeName},
+    ops::{BalanceStep, ClusterBalance, ClusterVerify, FollowUp, InstanceFailover, Op, examples},
 };
 
 use crate::drive::{CallFault, Case, Drive, Faults, Interrupt, JOB, cases};
@@ -112,6 +113,38 @@ fn a_workflow_ends_after_its_children_and_as_they_do_at_every_interruption() {
             assert_eq!(stopped == 0, interrupt == Interrupt::Restart, "{}: {interrupt:?}", case.name);
         }
     }
+}
+
+#[test]
+fn a_plan_too_long_for_one_commit_continues_in_a_child_that_one_cancel_reaches() {
+    let case = cases().into_iter().find(|case| matches!(case.op, Op::ClusterBalance(_))).unwrap();
+    let step = |batch: u32| {
+        let [from, to] =
+            [batch, batch + 1].map(|turn| NodeName::parse(&format!("node{}", 2 + turn % 2)).unwrap());
+        BalanceStep {
+            instance: InstanceName::parse("mail1").unwrap(),
+            from_primary: from.clone(),
+            from_secondary: Some(to.clone()),
+            primary: to,
+            secondary: Some(from),
+            batch,
+        }
+    };
+    let mut drive = Drive::new(&case, Faults { follow: true, ..Faults::default() });
+    drive.submit(JOB, ClusterBalance { steps: (0..1_005).map(step).collect() }.into(), case.context.clone());
+    let rest =
+        |drive: &Drive| drive.engine.job(*drive.job().children.last()?).map(|job| job.children.clone());
+    while rest(&drive).is_none_or(|children| children.is_empty()) {
+        assert!(drive.perform_one(), "the rest never starts: {:?}", drive.job().phase.outcome());
+    }
+    let (own, rest) = (drive.job().children.clone(), rest(&drive).unwrap());
+    assert_eq!((own.len(), rest.len()), (1_000, 6));
+    drive.handle(Input::Cancel(JOB));
+    drive.finish();
+    let all_end =
+        |ids: &[u64], wanted| ids.iter().all(|id| *outcome(drive.engine.job(*id).unwrap()) == wanted);
+    assert!(all_end(&own[..999], Outcome::Success));
+    assert!(all_end(&rest, Outcome::Canceled) && all_end(&[own[999], JOB], Outcome::Canceled));
 }
 
 /// A verification in version 2 whose only post script, on node2, ends in this way; and the nodes that heard of its failure.

@@ -106,3 +106,36 @@ fn p6_the_balancer_and_capacity_leave_out_vetoed_nodes() {
     cluster.ok("cluster balance -f").says(&["Nothing to move"]);
     capacity().says(&["Capacity: 0\n", "instance-place.d on 3 nodes"]);
 }
+
+mod long {
+    use std::time::Duration;
+
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_plan_of_over_a_thousand_steps_runs_to_its_end() {
+        let cluster = Cluster::up(10);
+        let file = cluster.dir().join("batch.json");
+        for hundred in 0..12 {
+            let entry = |index| {
+                json!({
+                    "instance_name": format!("i{hundred}-{index}"), "mode": "create", "os_type": "none", "start": false,
+                    "disk_template": "diskless", "disks": [], "pnode": "node1", "beparams": { "memory": 1 },
+                })
+            };
+            fs::write(&file, Value::from_iter((0..100).map(entry)).to_string()).unwrap();
+            cluster.ok(&format!("instance batch-create {}", file.display()));
+        }
+        cluster.ok("node modify --drained yes node1");
+        let run =
+            cluster.begin("cluster balance -f --json").finish_within(Duration::from_secs(1200)).exits(0);
+        let plan: Value = serde_json::from_str(&run.stdout).unwrap();
+        let jobs = plan["jobs"].as_array().unwrap();
+        assert!(jobs.len() > 1_000, "only {} steps", jobs.len());
+        assert_eq!(jobs.len(), plan["steps"].as_array().unwrap().len());
+        assert_eq!(cluster.job(plan["parent_job"].as_u64().unwrap()).status(), JobStatus::Success);
+        assert!(!counts(&cluster).contains_key("node1"));
+    }
+}

@@ -43,6 +43,10 @@ impl BalanceStep {
         }
     }
 
+    fn job(&self) -> FollowUp {
+        FollowUp { stage: Some(self.batch), ..FollowUp::new(self.operation()) }
+    }
+
     fn starts_from(&self, cluster: &Cluster) -> bool {
         cluster.instances.get(&self.instance).is_some_and(|instance| {
             instance.primary == self.from_primary && plan_parts::secondary(instance) == self.from_secondary
@@ -53,9 +57,17 @@ impl BalanceStep {
 impl ClusterBalance {
     /// Returns a job for each step, with a stage for each batch.
     pub fn jobs(&self) -> Vec<FollowUp> {
-        let job =
-            |step: &BalanceStep| FollowUp { stage: Some(step.batch), ..FollowUp::new(step.operation()) };
-        self.steps.iter().map(job).collect()
+        self.steps.iter().map(BalanceStep::job).collect()
+    }
+
+    /// Returns the jobs that one commit may create. The last child of a longer plan runs the rest of it.
+    fn children(&self) -> Vec<FollowUp> {
+        if self.steps.len() <= FollowUp::COUNT_MAX {
+            return self.jobs();
+        }
+        let (own, rest) = self.steps.split_at(FollowUp::COUNT_MAX - 1);
+        let rest = FollowUp::new(ClusterBalance { steps: rest.to_vec() });
+        own.iter().map(BalanceStep::job).chain([rest]).collect()
     }
 }
 
@@ -96,14 +108,13 @@ impl Operation for ClusterBalance {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Self::Checked, Refusal> {
-        FollowUp::check_count(self.steps.len())?;
         let mut seen = BTreeSet::new();
         for step in &self.steps {
             if seen.insert(&step.instance) && !step.starts_from(given.cluster) {
                 return Err(Refusal(format!("{} has been moved or removed: make a new plan", step.instance)));
             }
         }
-        Ok(self.jobs())
+        Ok(self.children())
     }
 
     fn plan(&self, _given: CheckInput<'_>, jobs: &Self::Checked) -> Plan {
