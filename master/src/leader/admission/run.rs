@@ -1,8 +1,8 @@
 //! The order of the checks, and their time limits for jobs that are in the queue already.
 
-use std::{sync::Arc, time::Duration};
+use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
-use futures::future::try_join_all;
+use futures::{FutureExt, future::try_join_all};
 use muster_core::{
     engine::{Admitted, Input},
     ops::{Findings, Op, Refusal},
@@ -72,15 +72,44 @@ async fn gather_for_child(term: &LeaderState, child: &Subject<'_>) -> Result<Fin
 
 /// Performs [`muster_core::engine::Effect::Admit`].
 pub(crate) async fn admit_queued(term: Arc<LeaderState>, job: u64, mut op: Op, is_urgent: bool) {
+    let found = conclude(job, is_urgent, admit(&term, &mut op)).await;
+    let answer = found.map(|findings| Box::new(Admitted { op, findings }));
+    term.handle.answer(Input::Admitted(job, answer)).await;
+}
+
+/// Returns an answer whatever becomes of the checks, because the job and its siblings wait for one.
+async fn conclude(
+    job: u64,
+    is_urgent: bool,
+    checks: impl Future<Output = Result<Findings, Status>>,
+) -> Result<Findings, Refusal> {
     let limit = if is_urgent { URGENT_LIMIT } else { QUEUED_LIMIT };
-    let found = timeout(limit, admit(&term, &mut op)).await;
-    let answer = match found {
-        Ok(Ok(findings)) => Ok(Box::new(Admitted { op, findings })),
-        Ok(Err(status)) => Err(Refusal(status.message().to_owned())),
+    match timeout(limit, AssertUnwindSafe(checks).catch_unwind()).await {
+        Ok(Ok(found)) => found.map_err(|status| Refusal(status.message().to_owned())),
+        // Ending the daemon would not help: the next master would check the same job.
+        Ok(Err(_)) => Err(Refusal("its checks panicked, which is a bug; see the master's log".to_owned())),
         Err(_) => {
             tracing::warn!(job, ?limit, "a node has not answered in time: the job starts without its answer");
-            Ok(Admitted::as_is(op))
+            Ok(Findings::default())
         }
-    };
-    term.handle.answer(Input::Admitted(job, answer)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_recovery_does_not_wait_for_a_silent_node() {
+        let answer = timeout(QUEUED_LIMIT / 2, conclude(1, true, pending())).await;
+        assert_eq!(answer, Ok(Ok(Findings::default())));
+    }
+
+    #[tokio::test]
+    async fn a_panic_refuses_the_job_instead_of_leaving_it_waiting() {
+        let refusal = conclude(1, false, async { panic!("a bug") }).await.unwrap_err();
+        assert!(refusal.0.contains("panicked"), "{refusal:?}");
+    }
 }
