@@ -34,54 +34,9 @@ fn seeds_keep_every_promise() {
     assert!(summary.masters >= 3 * summary.seeds / 2, "{} runs of the master", summary.masters);
 }
 
-/// Hook rules W1 to W6 and B1 to B4, while masters and nodes are killed.
-#[test]
-fn w5_b2_b4_deferral_and_redelivery_keep_every_promise() {
-    let options = Options { waits: true, events: 400, ..Options::default() };
-    let summary = run_seeds(1, SEEDS / 4, &options, 1);
-    if let Some(failure) = summary.failures.first() {
-        let replayed = replay(failure.seed, &options);
-        panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-    }
-    let counts =
-        [summary.outcomes["deferred"], summary.outcomes["redelivered"], summary.masters, summary.deaths];
-    println!("deferrals, redeliveries, masters and deaths in {} seeds: {counts:?}", summary.seeds);
-    assert!(counts.iter().all(|count| *count >= summary.seeds / 4), "{counts:?}");
-}
-
 /// Lists the names of a kind of call, which Serde's refusal of an unknown one contains.
 fn call_names(kind: &str, refusal: &serde_json::Error) -> Vec<String> {
     refusal.to_string().split('`').skip(3).step_by(2).map(|name| format!("call {kind} {name}")).collect()
-}
-
-#[test]
-fn storage_backups_and_rolls_occur_and_keep_every_promise() {
-    let options = Options {
-        storage: true,
-        events: 600,
-        faults_permille: 80,
-        deaths_permille: 10,
-        ..Options::default()
-    };
-    let summary = run_seeds(1, SEEDS / 8, &options, 1);
-    if let Some(failure) = summary.failures.first() {
-        let replayed = replay(failure.seed, &options);
-        panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-    }
-    let unknown = r#"{"action": "?", "migration": "?"}"#;
-    let mut wanted = [
-        call_names("volume", &serde_json::from_str::<VolumeCall>(unknown).unwrap_err()),
-        call_names("backup", &serde_json::from_str::<BackupCall>(unknown).unwrap_err()),
-        call_names("migration", &serde_json::from_str::<MigrationCall>(unknown).unwrap_err()),
-    ]
-    .concat();
-    assert!(wanted.len() >= 26, "{wanted:?}");
-    wanted.extend(["mirror start", "host run_scripts", "hand_over"].map(|call| format!("call {call}")));
-    let operations = "INSTANCE_SNAPSHOT INSTANCE_ROLLBACK INSTANCE_SNAPSHOT_REMOVE INSTANCE_MIGRATE BACKUP_EXPORT \
-                      BACKUP_VERIFY BACKUP_REMOVE NODE_MAINTENANCE CLUSTER_ROLL NODE_ROLL MASTER_FAILOVER";
-    wanted.extend(operations.split(' ').map(|operation| format!("OP_{operation} success")));
-    wanted.retain(|name| !summary.outcomes.contains_key(name));
-    assert!(wanted.is_empty(), "{wanted:?} are not among {:#?}", summary.outcomes);
 }
 
 #[test]
@@ -372,6 +327,51 @@ mod labs {
     #[test]
     fn a_second_run_beside_the_first_is_seen() {
         seen_from(100, Checker::SecondRunWaitsForFirst);
+    }
+
+    /// Hook rules W1 to W6 and B1 to B4, while masters and nodes are killed.
+    #[test]
+    fn w5_b2_b4_deferral_and_redelivery_keep_every_promise() {
+        let options = Options { waits: true, events: 400, ..Options::default() };
+        let summary = run_seeds(1, SEEDS / 4, &options, 1);
+        if let Some(failure) = summary.failures.first() {
+            let replayed = replay(failure.seed, &options);
+            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+        }
+        let counts =
+            [summary.outcomes["deferred"], summary.outcomes["redelivered"], summary.masters, summary.deaths];
+        println!("deferrals, redeliveries, masters and deaths in {} seeds: {counts:?}", summary.seeds);
+        assert!(counts.iter().all(|count| *count >= summary.seeds / 4), "{counts:?}");
+    }
+
+    #[test]
+    fn storage_backups_and_rolls_occur_and_keep_every_promise() {
+        let options = Options {
+            storage: true,
+            events: 600,
+            faults_permille: 80,
+            deaths_permille: 10,
+            ..Options::default()
+        };
+        let summary = run_seeds(1, SEEDS / 8, &options, 1);
+        if let Some(failure) = summary.failures.first() {
+            let replayed = replay(failure.seed, &options);
+            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+        }
+        let unknown = r#"{"action": "?", "migration": "?"}"#;
+        let mut wanted = [
+            call_names("volume", &serde_json::from_str::<VolumeCall>(unknown).unwrap_err()),
+            call_names("backup", &serde_json::from_str::<BackupCall>(unknown).unwrap_err()),
+            call_names("migration", &serde_json::from_str::<MigrationCall>(unknown).unwrap_err()),
+        ]
+        .concat();
+        assert!(wanted.len() >= 26, "{wanted:?}");
+        wanted.extend(["mirror start", "host run_scripts", "hand_over"].map(|call| format!("call {call}")));
+        let operations = "INSTANCE_SNAPSHOT INSTANCE_ROLLBACK INSTANCE_SNAPSHOT_REMOVE INSTANCE_MIGRATE BACKUP_EXPORT \
+                      BACKUP_VERIFY BACKUP_REMOVE NODE_MAINTENANCE CLUSTER_ROLL NODE_ROLL MASTER_FAILOVER";
+        wanted.extend(operations.split(' ').map(|operation| format!("OP_{operation} success")));
+        wanted.retain(|name| !summary.outcomes.contains_key(name));
+        assert!(wanted.is_empty(), "{wanted:?} are not among {:#?}", summary.outcomes);
     }
 }
 

@@ -69,57 +69,6 @@ fn a_full_disk_of_a_node_is_a_finding() {
     wait_for("it has room again", || cluster.gnt("cluster verify").status.success());
 }
 
-/// `verify` reads jobs, nodes and the configuration one after another, so they can disagree about work in
-/// progress. A hook set, too, is recorded before the nodes have it.
-#[test]
-fn what_jobs_are_doing_is_no_finding() {
-    let cluster = Cluster::up(3);
-    hook_source(&cluster, 0);
-    cluster.ok("hooks sync");
-    let (cluster, done) = (&cluster, &AtomicBool::new(false));
-    let at_work = || !done.load(Ordering::SeqCst);
-    let verifications = std::thread::scope(|scope| {
-        let lives: Vec<_> = ["web1", "web2"]
-            .map(|name| {
-                scope.spawn(move || {
-                    for _ in 0..LIVES {
-                        cluster.ok(&format!("instance add -t mirror -n node2:node3 -s 1M -o none {name}"));
-                        cluster.ok(&format!("instance failover -f {name}"));
-                        cluster.ok(&format!("instance reboot {name}"));
-                        cluster.ok(&format!("instance shutdown {name}"));
-                        cluster.ok(&format!("backup export -n node1 {name}"));
-                        cluster.ok(&format!("instance remove -f {name}"));
-                    }
-                })
-            })
-            .into();
-        let syncing = scope.spawn(move || {
-            let mut times = 0;
-            while at_work() {
-                times += 1;
-                hook_source(cluster, times);
-                cluster.ok("hooks sync");
-                cluster.ok("hooks sync --full --node node3");
-            }
-            times
-        });
-        let verifying = scope.spawn(move || {
-            let mut times = 0;
-            while at_work() {
-                cluster.ok("cluster verify");
-                times += 1;
-            }
-            times
-        });
-        let lived: Vec<_> = lives.into_iter().map(|life| life.join()).collect();
-        done.store(true, Ordering::SeqCst);
-        lived.into_iter().for_each(|life| life.unwrap());
-        [syncing.join().unwrap(), verifying.join().unwrap()]
-    });
-    assert!(verifications.iter().all(|times| *times > 0), "{verifications:?}");
-    cluster.ok("cluster verify");
-}
-
 #[test]
 fn what_jobs_did_before_is_a_finding() {
     let cluster = Cluster::up(3);
@@ -180,4 +129,60 @@ fn a_live_list_tells_of_what_was_done_while_it_waited() {
         }
     }
     panic!("only {seen} of {LISTS_TRIED_MAX} lists waited for as long as a failover takes");
+}
+
+mod labs {
+    use super::*;
+
+    /// `verify` reads jobs, nodes and the configuration one after another, so they can disagree about work in
+    /// progress. A hook set, too, is recorded before the nodes have it.
+    #[test]
+    fn what_jobs_are_doing_is_no_finding() {
+        let cluster = Cluster::up(3);
+        hook_source(&cluster, 0);
+        cluster.ok("hooks sync");
+        let (cluster, done) = (&cluster, &AtomicBool::new(false));
+        let at_work = || !done.load(Ordering::SeqCst);
+        let verifications = std::thread::scope(|scope| {
+            let lives: Vec<_> = ["web1", "web2"]
+                .map(|name| {
+                    scope.spawn(move || {
+                        for _ in 0..LIVES {
+                            cluster
+                                .ok(&format!("instance add -t mirror -n node2:node3 -s 1M -o none {name}"));
+                            cluster.ok(&format!("instance failover -f {name}"));
+                            cluster.ok(&format!("instance reboot {name}"));
+                            cluster.ok(&format!("instance shutdown {name}"));
+                            cluster.ok(&format!("backup export -n node1 {name}"));
+                            cluster.ok(&format!("instance remove -f {name}"));
+                        }
+                    })
+                })
+                .into();
+            let syncing = scope.spawn(move || {
+                let mut times = 0;
+                while at_work() {
+                    times += 1;
+                    hook_source(cluster, times);
+                    cluster.ok("hooks sync");
+                    cluster.ok("hooks sync --full --node node3");
+                }
+                times
+            });
+            let verifying = scope.spawn(move || {
+                let mut times = 0;
+                while at_work() {
+                    cluster.ok("cluster verify");
+                    times += 1;
+                }
+                times
+            });
+            let lived: Vec<_> = lives.into_iter().map(|life| life.join()).collect();
+            done.store(true, Ordering::SeqCst);
+            lived.into_iter().for_each(|life| life.unwrap());
+            [syncing.join().unwrap(), verifying.join().unwrap()]
+        });
+        assert!(verifications.iter().all(|times| *times > 0), "{verifications:?}");
+        cluster.ok("cluster verify");
+    }
 }

@@ -81,33 +81,6 @@ async fn the_agent_works_after_a_restart_and_a_migration() {
 }
 
 #[tokio::test]
-async fn a_reboot_uses_the_agent_and_falls_back_to_the_power_button() {
-    let bench = Bench::start().await;
-    bench.call(start(diskless("small", 0))).await.unwrap();
-    bench.booted(1).await;
-    let pid = bench.pid().await;
-    start_agent(&bench, "kill -STOP $(pidof dd); agent").await;
-    bench.call(reboot(LIMIT_MS)).await.unwrap();
-    bench.booted(2).await;
-    assert_eq!(bench.processes(), [pid]);
-    has_problem(&bench, "no agent is running").await;
-
-    // An agent that accepts the command without effect.
-    start_agent(&bench, "agent >/said; echo '#!/bin/sh' >/sbin/shutdown; cat /said").await;
-    bench.call(reboot(LIMIT_MS)).await.unwrap();
-    bench.booted(3).await;
-
-    // An agent that hangs.
-    start_agent(&bench, "agent >/said; kill -STOP $(pidof qemu-ga); cat /said").await;
-    has_problem(&bench, "did not answer in time").await;
-    bench.call(stop(LIMIT_MS)).await.unwrap();
-    let (log, _) = bench.logs().await;
-    let shutdowns: Vec<_> =
-        log.lines().filter_map(|line| Some(line.split_once("GUEST DOWN")?.1.trim())).collect();
-    assert_eq!(shutdowns, ["BY AGENT", "", ""], "{log}");
-}
-
-#[tokio::test]
 async fn a_guest_without_an_agent_port_has_no_report() {
     let bench = Bench::start().await;
     let fake = Guest { hypervisor: "fake".to_owned(), ..diskless("none", 0) };
@@ -119,4 +92,35 @@ async fn a_guest_without_an_agent_port_has_no_report() {
     let request = AskAgentsRequest { context: context(), instance_uuids: vec!["web1".to_owned()] };
     let refused = bench.program.node().await.ask_agents(request).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused}");
+}
+
+mod labs {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_reboot_uses_the_agent_and_falls_back_to_the_power_button() {
+        let bench = Bench::start().await;
+        bench.call(start(diskless("small", 0))).await.unwrap();
+        bench.booted(1).await;
+        let pid = bench.pid().await;
+        start_agent(&bench, "kill -STOP $(pidof dd); agent").await;
+        bench.call(reboot(LIMIT_MS)).await.unwrap();
+        bench.booted(2).await;
+        assert_eq!(bench.processes(), [pid]);
+        has_problem(&bench, "no agent is running").await;
+
+        // An agent that accepts the command without effect.
+        start_agent(&bench, "agent >/said; echo '#!/bin/sh' >/sbin/shutdown; cat /said").await;
+        bench.call(reboot(LIMIT_MS)).await.unwrap();
+        bench.booted(3).await;
+
+        // An agent that hangs.
+        start_agent(&bench, "agent >/said; kill -STOP $(pidof qemu-ga); cat /said").await;
+        has_problem(&bench, "did not answer in time").await;
+        bench.call(stop(LIMIT_MS)).await.unwrap();
+        let (log, _) = bench.logs().await;
+        let shutdowns: Vec<_> =
+            log.lines().filter_map(|line| Some(line.split_once("GUEST DOWN")?.1.trim())).collect();
+        assert_eq!(shutdowns, ["BY AGENT", "", ""], "{log}");
+    }
 }

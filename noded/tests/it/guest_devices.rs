@@ -101,19 +101,6 @@ async fn qemu_accepts_every_value_of_every_switch_and_choice() {
     }
 }
 
-#[tokio::test]
-async fn linux_finds_sixteen_disks_and_eight_nics_in_order() {
-    let host = host(16).await;
-    host.bench.call(start(large("small", 16))).await.unwrap();
-    host.bench.booted(1).await;
-    let mut console = host.bench.console().await.unwrap();
-    console.enter(
-        "for disk in /sys/block/vd?; do cat $disk/serial; done; echo $(cat /sys/class/net/eth?/address)",
-    );
-    console.says(&(0..16).map(|port| disk(0, port).serial).collect::<String>()).await;
-    console.says(&(16..24).map(|port| nic(port).mac).collect::<Vec<_>>().join(" ")).await;
-}
-
 fn all_regions_are_mapped(host: &Host, parameters: &str) {
     // QEMU reports -1 for a region that the firmware could not map. Option ROMs (6) are mapped only briefly.
     let pci = host.bench.qmp("query-pci", &json!({}));
@@ -137,17 +124,6 @@ async fn the_firmware_boots_the_first_disk_of_the_largest_guests() {
         all_regions_are_mapped(&host, parameters);
         host.bench.call(stop(0)).await.unwrap();
     }
-}
-
-#[tokio::test]
-async fn ovmf_maps_all_devices_of_the_largest_guest() {
-    let host = host(16).await;
-    host.bench.call(start(with_hv(large("none", 16), "firmware=uefi nic_type=rtl8139"))).await.unwrap();
-    let log = host.bench.folder().join("console.log");
-    let tried =
-        || Some(String::from_utf8_lossy(&fs::read(&log).ok()?).matches("BdsDxe: failed to load").count());
-    wait_within(BOOT_LIMIT, async || (tried()? >= 16).then_some(())).await;
-    all_regions_are_mapped(&host, "firmware=uefi");
 }
 
 #[tokio::test]
@@ -202,4 +178,32 @@ async fn a_guest_without_a_serial_port_has_no_console() {
     host.bench.call(start_paused(with_hv(guest("none"), "serial_console=False"))).await.unwrap();
     let refused = host.bench.console().await.map(drop).unwrap_err();
     assert!(refused.message().contains("serial_console=false"), "{refused}");
+}
+
+mod labs {
+    use super::*;
+
+    #[tokio::test]
+    async fn ovmf_maps_all_devices_of_the_largest_guest() {
+        let host = host(16).await;
+        host.bench.call(start(with_hv(large("none", 16), "firmware=uefi nic_type=rtl8139"))).await.unwrap();
+        let log = host.bench.folder().join("console.log");
+        let tried =
+            || Some(String::from_utf8_lossy(&fs::read(&log).ok()?).matches("BdsDxe: failed to load").count());
+        wait_within(BOOT_LIMIT, async || (tried()? >= 16).then_some(())).await;
+        all_regions_are_mapped(&host, "firmware=uefi");
+    }
+
+    #[tokio::test]
+    async fn linux_finds_sixteen_disks_and_eight_nics_in_order() {
+        let host = host(16).await;
+        host.bench.call(start(large("small", 16))).await.unwrap();
+        host.bench.booted(1).await;
+        let mut console = host.bench.console().await.unwrap();
+        console.enter(
+            "for disk in /sys/block/vd?; do cat $disk/serial; done; echo $(cat /sys/class/net/eth?/address)",
+        );
+        console.says(&(0..16).map(|port| disk(0, port).serial).collect::<String>()).await;
+        console.says(&(16..24).map(|port| nic(port).mac).collect::<Vec<_>>().join(" ")).await;
+    }
 }

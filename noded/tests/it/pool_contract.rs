@@ -326,13 +326,6 @@ async fn sharedfile() {
     in_directory("sharedfile", "", &VolumeDir::new(), "true").await;
 }
 
-#[tokio::test]
-async fn ext() {
-    if storage_lab::is_root() {
-        in_directory("ext", "provider=loop,", &VolumeDir::new(), "true").await;
-    }
-}
-
 #[test]
 fn every_kind_has_a_test_here() {
     for kind in PoolKind::all() {
@@ -405,6 +398,13 @@ mod labs {
                 create_old: &create_old,
             })
             .await;
+        }
+    }
+
+    #[tokio::test]
+    async fn ext() {
+        if storage_lab::is_root() {
+            in_directory("ext", "provider=loop,", &VolumeDir::new(), "true").await;
         }
     }
 }

@@ -66,37 +66,6 @@ fn a_guest_without_a_store_gets_a_temporary_one_and_migrates() {
     in_sync(&cluster, "web1");
 }
 
-#[test]
-fn variables_follow_migration_export_import_and_failover() {
-    let cluster = cluster(3);
-    cluster
-        .ok("instance add -t mirror -n node1:node2 -s 16M -m 256M -o none --no-nics -H firmware=uefi web1");
-    prints(&cluster, 1, "Shell> ");
-    set_variable(&cluster, "One", "first");
-    in_sync(&cluster, "web1");
-    cluster.ok("instance migrate -f web1");
-    in_sync(&cluster, "web1");
-
-    // The snapshot moves the flash chip to another block node and back, after which the mirror must still get its writes.
-    cluster.ok("backup export --noshutdown -n node3 web1");
-    set_variable(&cluster, "Two", "second");
-    assert!(holds(&store(&cluster, 1), "second") && store(&cluster, 1) == store(&cluster, 2));
-    cluster.ok("backup import -t file --no-start -n node3 --src-node node3 --src-dir web1 copy1");
-    assert!(holds(&store(&cluster, 3), "first") && !holds(&store(&cluster, 3), "second"));
-
-    let processes = processes_on(&cluster, 2);
-    assert!(processes.contains(&pid(&cluster, 2, "web1")));
-    cluster.devcluster(&["kill", "node2"]).exits(0);
-    for process in processes {
-        let _already_gone = kill_process(process, Signal::KILL);
-    }
-    cluster.ok("node modify --offline yes node2");
-    cluster.ok("instance failover -f --fenced web1");
-    prints(&cluster, 1, "Shell> ");
-    ask(&cluster, "web1", &format!("dmpstore One -guid {GUID}\r"), "first");
-    ask(&cluster, "web1", &format!("dmpstore Two -guid {GUID}\r"), "second");
-}
-
 mod labs {
     use super::*;
 
@@ -117,5 +86,38 @@ mod labs {
         set_variable(&cluster, "Two", "second");
         let store = store_in(&cluster.dir().join("shared"));
         assert!(holds(&store, "first") && holds(&store, "second"));
+    }
+
+    #[test]
+    fn variables_follow_migration_export_import_and_failover() {
+        let cluster = cluster(3);
+        cluster.ok(
+            "instance add -t mirror -n node1:node2 -s 16M -m 256M -o none --no-nics -H firmware=uefi web1",
+        );
+        prints(&cluster, 1, "Shell> ");
+        set_variable(&cluster, "One", "first");
+        in_sync(&cluster, "web1");
+        cluster.ok("instance migrate -f web1");
+        in_sync(&cluster, "web1");
+
+        // The snapshot moves the flash chip to another block node and back, after which the mirror must
+        // still get its writes.
+        cluster.ok("backup export --noshutdown -n node3 web1");
+        set_variable(&cluster, "Two", "second");
+        assert!(holds(&store(&cluster, 1), "second") && store(&cluster, 1) == store(&cluster, 2));
+        cluster.ok("backup import -t file --no-start -n node3 --src-node node3 --src-dir web1 copy1");
+        assert!(holds(&store(&cluster, 3), "first") && !holds(&store(&cluster, 3), "second"));
+
+        let processes = processes_on(&cluster, 2);
+        assert!(processes.contains(&pid(&cluster, 2, "web1")));
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        for process in processes {
+            let _already_gone = kill_process(process, Signal::KILL);
+        }
+        cluster.ok("node modify --offline yes node2");
+        cluster.ok("instance failover -f --fenced web1");
+        prints(&cluster, 1, "Shell> ");
+        ask(&cluster, "web1", &format!("dmpstore One -guid {GUID}\r"), "first");
+        ask(&cluster, "web1", &format!("dmpstore Two -guid {GUID}\r"), "second");
     }
 }

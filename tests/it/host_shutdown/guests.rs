@@ -89,59 +89,6 @@ fn guests_shut_down_with_their_site_and_return_without_a_copy() {
     copies_are_identical(&cluster, "db1");
 }
 
-#[test]
-fn without_a_daemon_a_guest_that_ignores_the_button_is_forced_off_in_sync() {
-    let cluster = cluster(2);
-    cluster.ok("instance add -t mirror -n node2:node1 -s 16M -m 96M -o tiny db1");
-    booted(&cluster, 2, "db1", 1);
-    // `dd` is the guest's listener for the power button.
-    ask(&cluster, "db1", "killall -STOP dd; record on\n", "ACK 3");
-
-    cluster.devcluster(&["kill", "node2"]).exits(0);
-    let stopped = run(noded(&cluster, 2, "stop-guests --timeout 3s")).exits(0);
-    assert_eq!(stopped.stdout, "db1: forced off, because it did not shut down in time\n");
-    assert!(!said(&cluster, 2, "db1").contains("GUEST DOWN"));
-    assert_eq!(machines(&cluster), 0);
-    power_off(&cluster, 2);
-    copies_are_identical(&cluster, "db1");
-    boot(&cluster, 2);
-    returns_without_a_copy(&cluster, "db1");
-
-    booted(&cluster, 2, "db1", 1);
-    cluster.devcluster(&["kill", "node2"]).exits(0);
-    assert_eq!(exec(&cluster, 2, "ExecStop").stdout, "db1: shut down\n");
-    assert!(said(&cluster, 2, "db1").contains("GUEST DOWN"));
-    cluster.devcluster(&["start", "node2"]).exits(0);
-    has_status(&cluster, "db1", "ERROR_down");
-}
-
-#[test]
-fn paused_rebooting_and_arriving_guests_do_not_delay_the_host() {
-    let cluster = cluster(2);
-    // Without an OS, they never follow the power button.
-    cluster.ok("instance add -t mirror -n node2:node1 -s 16M -m 32M -o none paused1");
-    cluster.ok("instance add -t diskless -n node1 -m 32M -o none other1");
-    cluster.ok("instance add -t diskless -n node2 -m 96M -o tiny web1");
-    pause(&cluster, 2, "paused1");
-    booted(&cluster, 2, "web1", 1);
-    ask(&cluster, "web1", "killall -STOP dd; echo stopped $?\n", "stopped 0");
-    let reboot = cluster.begin("instance reboot --shutdown-timeout 1h web1");
-    let marker = folder(&cluster, 2, "web1").join("rebooting");
-    wait_for("the reboot has begun", || marker.exists());
-
-    let command = start(noded(&cluster, 2, "stop-guests --timeout 1h"), "");
-    reboot.finish().exits(1).says(&["interrupted, because this node's host is shutting down"]);
-    last_words(&cluster, "web1", "killall -CONT dd\n");
-    command.finish().exits(0).says(&["paused1: forced off, because it was paused", "web1: shut down"]);
-    has_status(&cluster, "web1", "ERROR_down");
-    cluster.gnt("instance migrate -f -n node2 other1").exits(1).says(&["its host is shutting down"]);
-    has_status(&cluster, "other1", "running");
-
-    exec(&cluster, 2, "ExecStart");
-    returns_without_a_copy(&cluster, "paused1");
-    has_status(&cluster, "web1", "running");
-}
-
 mod labs {
     use super::*;
 
@@ -162,5 +109,58 @@ mod labs {
         assert_eq!(exec(&cluster, 2, "ExecStop").stdout, "web1: shut down\n");
         assert!(said(&cluster, 2, "web1").contains("GUEST DOWN"));
         has_status(&cluster, "web1", "ERROR_down");
+    }
+
+    #[test]
+    fn without_a_daemon_a_guest_that_ignores_the_button_is_forced_off_in_sync() {
+        let cluster = cluster(2);
+        cluster.ok("instance add -t mirror -n node2:node1 -s 16M -m 96M -o tiny db1");
+        booted(&cluster, 2, "db1", 1);
+        // `dd` is the guest's listener for the power button.
+        ask(&cluster, "db1", "killall -STOP dd; record on\n", "ACK 3");
+
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        let stopped = run(noded(&cluster, 2, "stop-guests --timeout 3s")).exits(0);
+        assert_eq!(stopped.stdout, "db1: forced off, because it did not shut down in time\n");
+        assert!(!said(&cluster, 2, "db1").contains("GUEST DOWN"));
+        assert_eq!(machines(&cluster), 0);
+        power_off(&cluster, 2);
+        copies_are_identical(&cluster, "db1");
+        boot(&cluster, 2);
+        returns_without_a_copy(&cluster, "db1");
+
+        booted(&cluster, 2, "db1", 1);
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        assert_eq!(exec(&cluster, 2, "ExecStop").stdout, "db1: shut down\n");
+        assert!(said(&cluster, 2, "db1").contains("GUEST DOWN"));
+        cluster.devcluster(&["start", "node2"]).exits(0);
+        has_status(&cluster, "db1", "ERROR_down");
+    }
+
+    #[test]
+    fn paused_rebooting_and_arriving_guests_do_not_delay_the_host() {
+        let cluster = cluster(2);
+        // Without an OS, they never follow the power button.
+        cluster.ok("instance add -t mirror -n node2:node1 -s 16M -m 32M -o none paused1");
+        cluster.ok("instance add -t diskless -n node1 -m 32M -o none other1");
+        cluster.ok("instance add -t diskless -n node2 -m 96M -o tiny web1");
+        pause(&cluster, 2, "paused1");
+        booted(&cluster, 2, "web1", 1);
+        ask(&cluster, "web1", "killall -STOP dd; echo stopped $?\n", "stopped 0");
+        let reboot = cluster.begin("instance reboot --shutdown-timeout 1h web1");
+        let marker = folder(&cluster, 2, "web1").join("rebooting");
+        wait_for("the reboot has begun", || marker.exists());
+
+        let command = start(noded(&cluster, 2, "stop-guests --timeout 1h"), "");
+        reboot.finish().exits(1).says(&["interrupted, because this node's host is shutting down"]);
+        last_words(&cluster, "web1", "killall -CONT dd\n");
+        command.finish().exits(0).says(&["paused1: forced off, because it was paused", "web1: shut down"]);
+        has_status(&cluster, "web1", "ERROR_down");
+        cluster.gnt("instance migrate -f -n node2 other1").exits(1).says(&["its host is shutting down"]);
+        has_status(&cluster, "other1", "running");
+
+        exec(&cluster, 2, "ExecStart");
+        returns_without_a_copy(&cluster, "paused1");
+        has_status(&cluster, "web1", "running");
     }
 }

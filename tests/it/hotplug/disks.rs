@@ -107,18 +107,6 @@ fn migrate_and_change_again(cluster: &Cluster) {
 const ADD: &str = "instance add --disk 0:size=8M --disk 1:size=8M -m 128M -o tiny";
 
 #[test]
-fn mirrored_disks_keep_their_data_through_hotplug_growth_and_migration() {
-    let cluster = cluster(2);
-    cluster.ok(&format!("{ADD} -t mirror -n node1:node2 web1"));
-    plug_unplug_and_grow(&cluster);
-    migrate_and_change_again(&cluster);
-    in_sync(&cluster, "web1");
-    cluster.ok("instance shutdown web1");
-    copies_are_identical(&cluster, "web1");
-    cluster.ok("cluster verify");
-}
-
-#[test]
 fn file_disks_are_plugged_unplugged_and_grown() {
     let cluster = cluster(1);
     cluster.ok(&format!("{ADD} -t file -n node1 web1"));
@@ -180,6 +168,18 @@ mod labs {
             migrate(&cluster);
             cluster.ok("instance remove -f --shutdown-timeout 0 web1");
         }
+    }
+
+    #[test]
+    fn mirrored_disks_keep_their_data_through_hotplug_growth_and_migration() {
+        let cluster = cluster(2);
+        cluster.ok(&format!("{ADD} -t mirror -n node1:node2 web1"));
+        plug_unplug_and_grow(&cluster);
+        migrate_and_change_again(&cluster);
+        in_sync(&cluster, "web1");
+        cluster.ok("instance shutdown web1");
+        copies_are_identical(&cluster, "web1");
+        cluster.ok("cluster verify");
     }
 }
 

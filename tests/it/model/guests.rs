@@ -46,53 +46,6 @@ fn pending(cluster: &Cluster) -> Vec<String> {
     cluster.instance("web1").running.unwrap().pending.into_iter().map(|change| change.field).collect()
 }
 
-#[test]
-fn three_mirrored_disks_and_two_nics_keep_their_identity_and_a_fourth_disk_joins() {
-    let cluster = cluster(2);
-    cluster.ok(
-        "instance add -t drbd -n node1:node2 --disk 0:size=8M,name=root --disk 1:size=8M --disk 2:size=8M \
-                --net 0 --net 1:mac=aa:00:00:12:34:56 -B memory=112M -o tiny web1",
-    );
-    booted(&cluster, 1, "web1", 1);
-    let first_mac = cluster.instance("web1").mac;
-    let expected_nics =
-        [format!("eth0,0000:01:00.0,{first_mac}"), "eth1,0000:02:00.0,aa:00:00:12:34:56".to_owned()];
-    let is_unchanged = |disks| {
-        disks_have_their_own_data(&cluster, disks);
-        assert_eq!(nics(&cluster), expected_nics);
-        in_sync(&cluster, "web1");
-    };
-    label_disks(&cluster);
-    is_unchanged(3);
-
-    cluster.ok("instance migrate -f web1");
-    is_unchanged(3);
-    assert_eq!(boots(&cluster, 2, "web1"), 0, "the guest moved without a reboot");
-    cluster.ok("instance failover -f web1");
-    booted(&cluster, 1, "web1", 1);
-    is_unchanged(3);
-
-    // The running guest keeps its machine through a migration, whatever is pending.
-    cluster.ok("instance modify --no-hotplug --disk add:size=8M -B vcpus=2 web1").says(&["next start"]);
-    assert_eq!(pending(&cluster), ["be/vcpus", "disk/3"]);
-    in_sync(&cluster, "web1");
-    cluster.gnt("instance modify -f --no-hotplug --disk 1:remove web1").exits(1).says(&["shut"]);
-    cluster.ok("instance migrate -f web1");
-    is_unchanged(3);
-    assert_eq!(pending(&cluster), ["be/vcpus", "disk/3"]);
-
-    cluster.ok("instance failover -f web1").does_not_say("stale");
-    booted(&cluster, 1, "web1", 1);
-    assert_eq!(pending(&cluster), [""; 0]);
-    shell(&cluster, "dd if=/sys/block/vdd/serial of=/dev/vdd seek=8 conv=fsync");
-    is_unchanged(4);
-    cluster.ok("instance migrate -f web1");
-    is_unchanged(4);
-    cluster.ok("instance shutdown web1");
-    copies_are_identical(&cluster, "web1");
-    cluster.ok("cluster verify");
-}
-
 mod labs {
     use super::*;
 
@@ -124,5 +77,52 @@ mod labs {
         assert_eq!(seen, ["root=/dev/vdz no_timer_check console=ttyS0,38400", "2"]);
         assert!(nics(&cluster)[0].starts_with("eth0,0000:00:0c.0,"), "Ganeti's first slot");
         assert_eq!(pending(&cluster), ["be/vcpus", "hv/machine_version", "hv/root_path", "hv/kernel_args"]);
+    }
+
+    #[test]
+    fn three_mirrored_disks_and_two_nics_keep_their_identity_and_a_fourth_disk_joins() {
+        let cluster = cluster(2);
+        cluster.ok(
+        "instance add -t drbd -n node1:node2 --disk 0:size=8M,name=root --disk 1:size=8M --disk 2:size=8M \
+                --net 0 --net 1:mac=aa:00:00:12:34:56 -B memory=112M -o tiny web1",
+    );
+        booted(&cluster, 1, "web1", 1);
+        let first_mac = cluster.instance("web1").mac;
+        let expected_nics =
+            [format!("eth0,0000:01:00.0,{first_mac}"), "eth1,0000:02:00.0,aa:00:00:12:34:56".to_owned()];
+        let is_unchanged = |disks| {
+            disks_have_their_own_data(&cluster, disks);
+            assert_eq!(nics(&cluster), expected_nics);
+            in_sync(&cluster, "web1");
+        };
+        label_disks(&cluster);
+        is_unchanged(3);
+
+        cluster.ok("instance migrate -f web1");
+        is_unchanged(3);
+        assert_eq!(boots(&cluster, 2, "web1"), 0, "the guest moved without a reboot");
+        cluster.ok("instance failover -f web1");
+        booted(&cluster, 1, "web1", 1);
+        is_unchanged(3);
+
+        // The running guest keeps its machine through a migration, whatever is pending.
+        cluster.ok("instance modify --no-hotplug --disk add:size=8M -B vcpus=2 web1").says(&["next start"]);
+        assert_eq!(pending(&cluster), ["be/vcpus", "disk/3"]);
+        in_sync(&cluster, "web1");
+        cluster.gnt("instance modify -f --no-hotplug --disk 1:remove web1").exits(1).says(&["shut"]);
+        cluster.ok("instance migrate -f web1");
+        is_unchanged(3);
+        assert_eq!(pending(&cluster), ["be/vcpus", "disk/3"]);
+
+        cluster.ok("instance failover -f web1").does_not_say("stale");
+        booted(&cluster, 1, "web1", 1);
+        assert_eq!(pending(&cluster), [""; 0]);
+        shell(&cluster, "dd if=/sys/block/vdd/serial of=/dev/vdd seek=8 conv=fsync");
+        is_unchanged(4);
+        cluster.ok("instance migrate -f web1");
+        is_unchanged(4);
+        cluster.ok("instance shutdown web1");
+        copies_are_identical(&cluster, "web1");
+        cluster.ok("cluster verify");
     }
 }

@@ -12,46 +12,6 @@ use crate::{
 };
 
 #[test]
-fn of_200_concurrent_adds_with_room_for_150_exactly_150_succeed_although_the_master_is_killed() {
-    let cluster = Cluster::with(&["--nodes", "5", "--masters", "3"]);
-    limit_memory(&cluster, 3000);
-    // The scripts of jobs after the 40th wait, so that the master dies while many of them hold claims.
-    let dir = cluster.dir().display();
-    let body = format!(
-        "echo >>{dir}/asked; [ $(wc -l <{dir}/asked) -le 40 ] || while [ ! -e {dir}/gate ]; do sleep 0.1; done"
-    );
-    cluster.script(1, "instance-add-pre.d", "10-wait", &body);
-    let ids: Vec<u64> = thread::scope(|scope| {
-        let cluster = &cluster;
-        let submit = |client| {
-            move || {
-                Vec::from_iter((0..25).map(|it| cluster.submit(&add(&format!("i{client}x{it}"), "file", ""))))
-            }
-        };
-        let clients = Vec::from_iter((0..8).map(|client| scope.spawn(submit(client))));
-        clients.into_iter().flat_map(|client| client.join().unwrap()).collect()
-    });
-    wait_for("jobs hold claims", || {
-        fs::read(cluster.dir().join("asked")).is_ok_and(|lines| lines.len() > 50)
-    });
-    cluster.devcluster(&["kill", "master"]).exits(0);
-    let other = cluster.node_dir(2).join("run/master.sock");
-    wait_for("another node is the master", || ask::master(&other).is_some_and(|name| name != "node1"));
-    fs::write(cluster.dir().join("gate"), "").unwrap();
-    cluster.devcluster(&["start", "master"]).exits(0);
-
-    let jobs = Vec::from_iter(ids.iter().map(|id| cluster.job_end(*id)));
-    let (succeeded, refused): (Vec<_>, Vec<_>) =
-        jobs.iter().partition(|job| job.status() == JobStatus::Success);
-    assert_eq!((succeeded.len(), refused.len()), (150, 50), "{:?}", refused.first());
-    for job in refused {
-        let message = &job.error.as_ref().unwrap().message;
-        assert!(message.contains("has 0M of memory left, but 100M is needed"), "{message}");
-    }
-    assert_eq!(Vec::from_iter(counts(&cluster).into_values()), [30; 5]);
-}
-
-#[test]
 fn capacity_says_n_and_exactly_n_adds_succeed() {
     for template in ["mirror", "sharedfile", "file"] {
         let cluster = small_cluster(4, 600);
@@ -140,4 +100,50 @@ fn a_new_qemu_cluster_enforces_capacity_and_the_size_that_would_fit_does() {
         refusal.split("would fit with ").nth(1).unwrap().split('M').next().unwrap().parse().unwrap();
     with(&format!("{}M", fits + 1)).exits(1);
     with(&format!("{fits}M")).exits(0);
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn of_200_concurrent_adds_with_room_for_150_exactly_150_succeed_although_the_master_is_killed() {
+        let cluster = Cluster::with(&["--nodes", "5", "--masters", "3"]);
+        limit_memory(&cluster, 3000);
+        // The scripts of jobs after the 40th wait, so that the master dies while many of them hold claims.
+        let dir = cluster.dir().display();
+        let body = format!(
+            "echo >>{dir}/asked; [ $(wc -l <{dir}/asked) -le 40 ] || while [ ! -e {dir}/gate ]; do sleep 0.1; done"
+        );
+        cluster.script(1, "instance-add-pre.d", "10-wait", &body);
+        let ids: Vec<u64> = thread::scope(|scope| {
+            let cluster = &cluster;
+            let submit = |client| {
+                move || {
+                    Vec::from_iter(
+                        (0..25).map(|it| cluster.submit(&add(&format!("i{client}x{it}"), "file", ""))),
+                    )
+                }
+            };
+            let clients = Vec::from_iter((0..8).map(|client| scope.spawn(submit(client))));
+            clients.into_iter().flat_map(|client| client.join().unwrap()).collect()
+        });
+        wait_for("jobs hold claims", || {
+            fs::read(cluster.dir().join("asked")).is_ok_and(|lines| lines.len() > 50)
+        });
+        cluster.devcluster(&["kill", "master"]).exits(0);
+        let other = cluster.node_dir(2).join("run/master.sock");
+        wait_for("another node is the master", || ask::master(&other).is_some_and(|name| name != "node1"));
+        fs::write(cluster.dir().join("gate"), "").unwrap();
+        cluster.devcluster(&["start", "master"]).exits(0);
+
+        let jobs = Vec::from_iter(ids.iter().map(|id| cluster.job_end(*id)));
+        let (succeeded, refused): (Vec<_>, Vec<_>) =
+            jobs.iter().partition(|job| job.status() == JobStatus::Success);
+        assert_eq!((succeeded.len(), refused.len()), (150, 50), "{:?}", refused.first());
+        for job in refused {
+            let message = &job.error.as_ref().unwrap().message;
+            assert!(message.contains("has 0M of memory left, but 100M is needed"), "{message}");
+        }
+        assert_eq!(Vec::from_iter(counts(&cluster).into_values()), [30; 5]);
+    }
 }

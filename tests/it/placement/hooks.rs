@@ -16,25 +16,6 @@ fn file(cluster: &Cluster, name: &str) -> String {
 }
 
 #[test]
-fn p1_with_one_node_of_ten_denying_everything_every_add_succeeds() {
-    let cluster = small_cluster(10, 2000);
-    cluster.script(4, PRE, "10-no", "echo not on my disks; exit 1");
-    let ids =
-        (0..40).map(|index| cluster.submit(&add(&format!("i{index}"), ["file", "mirror"][index % 2], "")));
-    let jobs = Vec::from_iter(Vec::from_iter(ids).into_iter().map(|id| cluster.job_end(id)));
-    assert_eq!(jobs.iter().find(|job| job.status() != JobStatus::Success), None);
-    assert_eq!(counts(&cluster).len(), 9);
-    assert!(
-        cluster
-            .instances()
-            .iter()
-            .all(|it| it.primary != "node4" && !it.secondaries.contains(&"node4".to_owned()))
-    );
-    // The empty node is the best choice, so this job meets the denial.
-    cluster.ok(&add("last", "file", "")).says(&["10-no on node4", "not on my disks", "trying another node"]);
-}
-
-#[test]
 fn p2_a_denial_by_the_master_or_a_named_node_is_final() {
     let cluster = small_cluster(3, 1000);
     let count =
@@ -135,4 +116,31 @@ fn p5_a_placement_script_runs_once_across_a_restart_and_ends_with_a_canceled_job
     fs::write(cluster.dir().join("gate"), "").unwrap();
     assert_eq!(cluster.job_end(ids[1]).status(), JobStatus::Success);
     assert_eq!((primary(&cluster, "web").as_str(), file(&cluster, "runs").lines().count()), ("node2", 2));
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn p1_with_one_node_of_ten_denying_everything_every_add_succeeds() {
+        let cluster = small_cluster(10, 2000);
+        cluster.script(4, PRE, "10-no", "echo not on my disks; exit 1");
+        let ids = (0..40)
+            .map(|index| cluster.submit(&add(&format!("i{index}"), ["file", "mirror"][index % 2], "")));
+        let jobs = Vec::from_iter(Vec::from_iter(ids).into_iter().map(|id| cluster.job_end(id)));
+        assert_eq!(jobs.iter().find(|job| job.status() != JobStatus::Success), None);
+        assert_eq!(counts(&cluster).len(), 9);
+        assert!(
+            cluster
+                .instances()
+                .iter()
+                .all(|it| it.primary != "node4" && !it.secondaries.contains(&"node4".to_owned()))
+        );
+        // The empty node is the best choice, so this job meets the denial.
+        cluster.ok(&add("last", "file", "")).says(&[
+            "10-no on node4",
+            "not on my disks",
+            "trying another node",
+        ]);
+    }
 }

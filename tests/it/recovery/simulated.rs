@@ -9,12 +9,6 @@ fn check(schedule: usize, seeds: u64) -> Option<String> {
 }
 
 #[test]
-fn every_schedule_loses_no_write_and_ends_as_documented() {
-    let failures: Vec<String> = (1..SCHEDULES).filter_map(|schedule| check(schedule, 8)).collect();
-    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
-}
-
-#[test]
 fn random_faults_lose_no_write_and_leave_one_writer() {
     if let Some(failure) = check(0, 50) {
         panic!("{failure}");
@@ -30,4 +24,14 @@ fn every_weakened_protocol_is_caught() {
         (1..=300).find(breaks).is_none_or(|seed| run(*schedule, seed, None).is_err())
     });
     assert_eq!(missed.collect::<Vec<_>>(), []);
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn every_schedule_loses_no_write_and_ends_as_documented() {
+        let failures: Vec<String> = (1..SCHEDULES).filter_map(|schedule| check(schedule, 8)).collect();
+        assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+    }
 }

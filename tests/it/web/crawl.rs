@@ -74,25 +74,6 @@ fn crawl(browser: &Browser, start: &[String]) -> BTreeSet<String> {
     buttons
 }
 
-#[test]
-fn a_reader_finds_no_button_that_would_be_refused_and_markup_stays_text() {
-    let cluster = untidy_cluster();
-    let web = serve(&cluster, "");
-    let Some(browser) = Browser::logged_in(&web, "reader") else { return };
-    // Names and tags cannot hold markup, but pages repeat what was entered.
-    let typed = [
-        format!("instances?q={MARKUP}&tag={MARKUP}&node={MARKUP}"),
-        format!("new-instance?name={MARKUP}&os=none&ssh_key=</textarea>{MARKUP}"),
-        format!("instances/web2/add-tags?tags={MARKUP}"),
-        format!("jobs/{}/cancel", cluster.last_job().id),
-        "backups/<img src=x>".to_owned(),
-        "selection/start?instance=web2".to_owned(),
-        "balance?attempt=1".to_owned(),
-        "problems".to_owned(),
-    ];
-    assert_eq!(Vec::from_iter(crawl(&browser, &typed)), ["Back", "Hook runs", "Log out"]);
-}
-
 mod labs {
     use super::*;
 
@@ -107,5 +88,24 @@ mod labs {
         {
             assert!(buttons.contains(title), "{title}: {buttons:?}");
         }
+    }
+
+    #[test]
+    fn a_reader_finds_no_button_that_would_be_refused_and_markup_stays_text() {
+        let cluster = untidy_cluster();
+        let web = serve(&cluster, "");
+        let Some(browser) = Browser::logged_in(&web, "reader") else { return };
+        // Names and tags cannot hold markup, but pages repeat what was entered.
+        let typed = [
+            format!("instances?q={MARKUP}&tag={MARKUP}&node={MARKUP}"),
+            format!("new-instance?name={MARKUP}&os=none&ssh_key=</textarea>{MARKUP}"),
+            format!("instances/web2/add-tags?tags={MARKUP}"),
+            format!("jobs/{}/cancel", cluster.last_job().id),
+            "backups/<img src=x>".to_owned(),
+            "selection/start?instance=web2".to_owned(),
+            "balance?attempt=1".to_owned(),
+            "problems".to_owned(),
+        ];
+        assert_eq!(Vec::from_iter(crawl(&browser, &typed)), ["Back", "Hook runs", "Log out"]);
     }
 }
