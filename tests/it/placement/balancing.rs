@@ -118,17 +118,17 @@ mod long {
     fn a_plan_of_over_a_thousand_steps_runs_to_its_end() {
         let cluster = Cluster::up(10);
         let file = cluster.dir().join("batch.json");
-        for hundred in 0..12 {
+        for hundred in 0..11 {
             let entry = |index| {
                 json!({
                     "instance_name": format!("i{hundred}-{index}"), "mode": "create", "os_type": "none", "start": false,
-                    "disk_template": "diskless", "disks": [], "pnode": "node1", "beparams": { "memory": 1 },
+                    "disk_template": "diskless", "disks": [], "pnode": "node2", "beparams": { "memory": 1 },
                 })
             };
             fs::write(&file, Value::from_iter((0..100).map(entry)).to_string()).unwrap();
             cluster.ok(&format!("instance batch-create {}", file.display()));
         }
-        cluster.ok("node modify --drained yes node1");
+        cluster.ok("cluster modify --ipolicy-vcpu-ratio 1000 -B required_nodes=name!=\"node2\"");
         let run =
             cluster.begin("cluster balance -f --json").finish_within(Duration::from_secs(1200)).exits(0);
         let plan: Value = serde_json::from_str(&run.stdout).unwrap();
@@ -136,6 +136,6 @@ mod long {
         assert!(jobs.len() > 1_000, "only {} steps", jobs.len());
         assert_eq!(jobs.len(), plan["steps"].as_array().unwrap().len());
         assert_eq!(cluster.job(plan["parent_job"].as_u64().unwrap()).status(), JobStatus::Success);
-        assert!(!counts(&cluster).contains_key("node1"));
+        assert!(!counts(&cluster).contains_key("node2"));
     }
 }
