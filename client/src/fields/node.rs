@@ -287,7 +287,7 @@ fn state(node: &NodeInfo) -> &'static str {
     }
 }
 
-/// What the node says of itself, where that is known now.
+/// Returns the node's live report, if there is one.
 pub fn node_report(node: &NodeInfo) -> Option<&NodeState> {
     node.state.as_ref().filter(|_| node.not_reached.is_none() && !node.offline)
 }

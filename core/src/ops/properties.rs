@@ -49,7 +49,7 @@ pub enum Rescue {
 }
 
 impl Op {
-    /// Who may ask for it, its parameters included.
+    /// Returns the role that it requires with these parameters.
     pub fn submitter(&self) -> Submitter {
         let needs_admin = self.properties().needs_admin || !self.adopted().is_empty();
         if needs_admin { Submitter::Admin } else { self.row().submitter }

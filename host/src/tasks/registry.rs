@@ -13,7 +13,7 @@ use crate::lock;
 static DIRECTORY: Mutex<Option<PathBuf>> = Mutex::new(None);
 static TASKS: Mutex<BTreeMap<&'static str, Entry>> = Mutex::new(BTreeMap::new());
 
-/// What follows from a task's repeated panics.
+/// The policy for a task's repeated panics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Class {
     Optional,

@@ -35,7 +35,7 @@ fn every_operation_is_one_file_and_one_message() {
     assert_eq!(operations, messages, "operations of core/src/ops on the left, messages on the right");
 }
 
-/// What remains are places that serve a single operation, such as a reconciler that looks for its own jobs.
+/// The allowed places serve a single operation, such as a reconciler that looks for its own jobs.
 #[test]
 fn the_master_and_the_engine_ask_operations_instead_of_naming_them() {
     let (names, sources) =

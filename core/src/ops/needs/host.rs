@@ -1,4 +1,4 @@
-//! What a plan needs of its nodes' hosts.
+//! The host requirements of a plan.
 
 use std::collections::BTreeSet;
 

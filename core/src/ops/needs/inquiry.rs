@@ -1,4 +1,4 @@
-//! What the master reads from nodes for a job.
+//! The master's queries to nodes for a job, and their results.
 
 use std::collections::BTreeMap;
 

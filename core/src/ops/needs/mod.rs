@@ -1,5 +1,4 @@
-//! What an operation needs from nodes. The master's admission satisfies these needs without knowing the
-//! operation.
+//! The node requirements of an operation. The master's admission checks them without knowing the operation.
 //!
 //! Most follow from the plan (`preview`, `host`). An operation states only what its plan cannot show: what
 //! must be read before it can be planned (`inquiry`), and its use of an OS definition (`os_use`).

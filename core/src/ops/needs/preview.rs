@@ -8,7 +8,7 @@ use crate::{
     storage::VolumeId,
 };
 
-/// What an operation would do.
+/// The predicted result of an operation.
 #[derive(Debug, Clone)]
 pub enum Preview {
     /// Its nodes are named or proposed.

@@ -46,7 +46,7 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// What the job that a repair names has left undone.
+/// Returns the failed undos of the job that a repair names.
 pub(crate) fn repair(handle: &ClusterHandle, op: &Op) -> Option<Repair> {
     let job = handle.view.job(op.properties().repairs?)?.job;
     let calls = job.failed_undos.iter().filter(|undo| !undo.repaired).map(|undo| undo.call.clone());
