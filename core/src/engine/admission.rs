@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{Effect, Engine, JobPhase, Now};
+use super::{Effect, Engine, JobPhase, Now, WaitReason};
 use crate::ops::{Findings, Op, Refusal};
 
 /// The result of a successful admission.
@@ -63,6 +63,12 @@ impl Engine {
             }
             Err(refusal) => self.refuse(id, &refusal, now),
         }
+    }
+
+    /// Returns the reason of a job that waits for its admission.
+    pub(super) fn admission_wait(&self, id: u64) -> Option<WaitReason> {
+        let first = *self.admissions.get(&self.jobs[&id].submission.parent.unwrap_or(id))?.front()?;
+        Some(WaitReason::Admission { ahead: (first != id).then_some(first) })
     }
 
     fn admit_next(&mut self, key: u64) {

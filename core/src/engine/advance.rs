@@ -37,7 +37,7 @@ impl Engine {
         loop {
             self.settle_dependents(now);
             self.release_held(now);
-            if self.paused || self.ending_count() >= ENDING_MAX {
+            if self.paused || self.too_many_are_ending() {
                 return;
             }
             if let Some(job) = self.grant_next() {
@@ -204,12 +204,12 @@ impl Engine {
         }
     }
 
-    /// Jobs whose end is being told, and waited for. Where the end of many that never began can't be told, because the
-    /// master's own node daemon is down, that is nobody's reason to wait.
-    fn ending_count(&self) -> usize {
+    /// Whether [`ENDING_MAX`] jobs are waiting for their end hooks. Jobs that are already over do not count: their
+    /// hooks pile up while the master's own node daemon is down, and must delay nobody.
+    pub(super) fn too_many_are_ending(&self) -> bool {
         let is_waited_for = |id: &u64| self.jobs[id].ended_ms.is_none();
         let ends = self.awaited.iter().filter(|(_, awaited)| awaited.call.tells_of_end());
-        ends.filter(|(id, _)| is_waited_for(id)).count()
+        self.awaited.len() >= ENDING_MAX && ends.filter(|(id, _)| is_waited_for(id)).count() >= ENDING_MAX
     }
 
     /// The job is over for those who wait for it.

@@ -489,7 +489,7 @@ impl Job {
         self.interruptions = 0;
     }
 
-    /// The status; `waits` tells whether a waiting job waits for more than a free slot.
+    /// The status; for `waits`, see [`super::WaitReason::blocks`].
     pub fn status(&self, waits: bool) -> Status {
         match self.ending() {
             Some(ending) => ending.into(),

@@ -114,6 +114,19 @@ pub enum WaitReason {
     Hooks(Vec<NodeName>),
     /// One of the jobs on this node's instances to end.
     Node(NodeName),
+    /// Its admission, or first that of the sibling `ahead`.
+    Admission {
+        ahead: Option<u64>,
+    },
+    /// The end hooks of one of [`super::ENDING_MAX`] jobs.
+    EndHooks,
+}
+
+impl WaitReason {
+    /// Whether the job's status is `waiting`. One that only awaits its turn is `queued`.
+    pub fn blocks(&self) -> bool {
+        !matches!(self, WaitReason::Admission { .. } | WaitReason::EndHooks)
+    }
 }
 
 /// Jobs that wait for jobs.
@@ -223,13 +236,15 @@ impl Engine {
             let open = |dependency: &&Dependency| {
                 self.jobs.get(&dependency.job).is_some_and(|job| job.ending().is_none())
             };
-            return self.jobs[&id].submission.depends.iter().find(open).cloned().map(WaitReason::Job);
+            let dependency = self.jobs[&id].submission.depends.iter().find(open).cloned();
+            return dependency.map(WaitReason::Job).or_else(|| self.admission_wait(id));
         }
         if let Some(lock) = self.locks.waits_for(id) {
             return Some(WaitReason::Lock(lock));
         }
         match self.locks.waits_for_slot(id)? {
             _ if self.paused => Some(WaitReason::Paused),
+            _ if self.too_many_are_ending() => Some(WaitReason::EndHooks),
             Slot::Node(node) if self.taken_slots().are_all_of(node) => Some(WaitReason::Node(node.clone())),
             Slot::Node(_) | Slot::Any | Slot::Repair | Slot::Free => None,
         }

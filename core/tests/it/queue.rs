@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use muster_core::{
     engine::{
-        Dependency, Effect, Ending, Engine, ErrorKind, Input, JobPhase, Now, Outcome, Priority, QUEUED_MAX,
-        Status, Stored, Submission, WaitReason,
+        CallId, Dependency, ENDING_MAX, Effect, Ending, Engine, ErrorKind, Input, JobPhase, Now, Outcome,
+        Priority, QUEUED_MAX, Status, Stored, Submission, WaitReason,
     },
     hooks::{HookResult, NodeAnswer, NodeReport},
     model::Instance,
@@ -65,8 +65,12 @@ impl Queue {
 
     /// Lets all scripts of a job pass, in both phases.
     fn pass(&mut self, job: u64) {
+        self.pass_calls(|id| id.job == job);
+    }
+
+    fn pass_calls(&mut self, wanted: impl Fn(&CallId) -> bool) {
         while let Some(at) =
-            self.effects.iter().position(|e| matches!(e, Effect::RunHooks(c) if c.id.job == job))
+            self.effects.iter().position(|e| matches!(e, Effect::RunHooks(c) if wanted(&c.id)))
         {
             let Effect::RunHooks(call) = self.effects.remove(at) else { unreachable!() };
             let answer = NodeAnswer::Answered(HookResult::default());
@@ -76,7 +80,7 @@ impl Queue {
     }
 
     fn status(&self, job: u64) -> Status {
-        let waits = self.engine.wait_reason(job).is_some();
+        let waits = self.engine.wait_reason(job).is_some_and(|reason| reason.blocks());
         self.engine.job(job).expect("it was submitted").status(waits)
     }
 }
@@ -230,6 +234,22 @@ fn a_node_that_never_answers_holds_up_only_jobs_on_its_own_instances() {
     queue.pass(1);
     assert_eq!(queue.status(11), Status::Running);
     assert_eq!(queue.engine.wait_reason(12), Some(WaitReason::Node(node("node2"))));
+}
+
+#[test]
+fn a_job_behind_too_many_end_hooks_says_so() {
+    let mut queue = Queue::new();
+    let last = u64::try_from(ENDING_MAX).unwrap() + 1;
+    for id in 1..=last {
+        queue.submit(modify(id));
+        queue.pass_calls(|id| !id.tells_of_end());
+    }
+    assert_eq!(
+        (queue.status(last), queue.engine.wait_reason(last)),
+        (Status::Queued, Some(WaitReason::EndHooks))
+    );
+    queue.pass(1);
+    assert_eq!(queue.status(last), Status::Running);
 }
 
 #[test]

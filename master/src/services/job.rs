@@ -236,7 +236,7 @@ async fn follow(
             None => return,
         };
         let reason = reason(job, &waiting);
-        let now = v1::JobStatus::from(job.status(reason.is_some()));
+        let now = v1::JobStatus::from(job.status(reason.is_some_and(WaitReason::blocks)));
         if status != Some(now) {
             status = Some(now);
             news.push(event(Event::Status(now.into())));

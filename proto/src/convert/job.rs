@@ -2,8 +2,8 @@
 
 use muster_core::{
     engine::{
-        Deferral, ErrorKind, FailedUndo, Job, JobBrief, JobError, JobPhase, Level, LogEntry, LogLine,
-        PlacingStep, RUNNING_MAX, RUNNING_ON_NODE_MAX, Stage, Status, Timings, WaitReason,
+        Deferral, ENDING_MAX, ErrorKind, FailedUndo, Job, JobBrief, JobError, JobPhase, Level, LogEntry,
+        LogLine, PlacingStep, RUNNING_MAX, RUNNING_ON_NODE_MAX, Stage, Status, Timings, WaitReason,
     },
     hooks::{HookPhase, NodeAnswer, NodeReport, Objection},
     locks::LockWait,
@@ -194,6 +194,9 @@ fn waiting_for(job: &Job, reason: Option<&WaitReason>) -> String {
         Some(WaitReason::Node(node)) => {
             format!("one of {RUNNING_ON_NODE_MAX} running jobs on instances of {node} to finish")
         }
+        Some(WaitReason::Admission { ahead: None }) => "its nodes to answer the master's checks".to_owned(),
+        Some(WaitReason::Admission { ahead: Some(job) }) => format!("job {job} to be checked first"),
+        Some(WaitReason::EndHooks) => format!("the end hooks of one of {ENDING_MAX} jobs to finish"),
         Some(WaitReason::Hooks(_)) | None => format!("one of {RUNNING_MAX} running jobs to finish"),
     }
 }
@@ -216,6 +219,8 @@ fn doing(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluster>) -> S
             | WaitReason::Lock(_)
             | WaitReason::Node(_)
             | WaitReason::Paused
+            | WaitReason::Admission { .. }
+            | WaitReason::EndHooks
             | WaitReason::Filter(_),
         )
         | None => String::new(),
@@ -246,7 +251,7 @@ fn doing(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluster>) -> S
 
 fn phase_text(job: &Job, reason: Option<&WaitReason>) -> &'static str {
     match &job.phase {
-        JobPhase::Waiting if reason.is_none() => "queued",
+        JobPhase::Waiting if !reason.is_some_and(WaitReason::blocks) => "queued",
         JobPhase::Waiting if !matches!(reason, Some(WaitReason::Lock(_))) => "waiting",
         phase @ (JobPhase::Waiting
         | JobPhase::Deferred { .. }
@@ -298,7 +303,7 @@ pub fn job_finished(job: &JobBrief) -> v1::Job {
 /// of what it works on.
 pub fn job_brief(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluster>) -> v1::Job {
     v1::Job {
-        status: v1::JobStatus::from(job.status(reason.is_some())).into(),
+        status: v1::JobStatus::from(job.status(reason.is_some_and(WaitReason::blocks))).into(),
         phase: phase_text(job, reason).to_owned(),
         waiting_for: waiting_for(job, reason),
         doing: doing(job, reason, cluster),
@@ -446,6 +451,22 @@ mod tests {
             ("INSTANCE_START(db1)".to_owned(), "start of db1".to_owned())
         );
         assert_eq!((show(1).doing.as_str(), show(2).doing.as_str()), ("pre hooks on node1, node3", ""));
+    }
+
+    #[test]
+    fn a_job_that_awaits_its_admission_is_queued_and_says_so() {
+        let cluster = examples::cluster();
+        let mut engine = Engine::new(cluster.master.clone(), Some(cluster));
+        for id in [2, 3] {
+            let mut child = start(id);
+            (child.parent, child.context.awaits_admission) = (Some(1), true);
+            engine.handle(child.into(), NOW);
+        }
+        for (id, text) in [(2, "its nodes to answer the master's checks"), (3, "job 2 to be checked first")] {
+            let job = job_brief(engine.job(id).unwrap(), engine.wait_reason(id).as_ref(), None);
+            assert_eq!((job.status(), job.phase.as_str()), (v1::JobStatus::Queued, "queued"));
+            assert_eq!(job.waiting_for, text);
+        }
     }
 
     #[test]
