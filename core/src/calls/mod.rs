@@ -7,9 +7,10 @@
 //! 2. Add its message to the family's `oneof` in `proto/proto`, and run `cargo run -p muster-codegen`.
 //! 3. Add a row to the family's `variants!` table in `proto/src/convert`.
 //! 4. Execute it in the node daemon, starting from `noded/src/calls.rs`. It must be safe to repeat.
-//! 5. If it is an undo, say in `core/src/ops/job/repair.rs` when a repair still wants it.
+//! 5. Say in `core/src/ops/job/repair.rs` when a repair still wants it: never, unless it is an undo.
 //! 6. Model it for the laws, starting from `core/tests/it/world.rs`.
-//! 7. Model it for the simulator, in `tests/sim/src/holdings`.
+//! 7. Model it for the simulator, in `tests/sim/src/holdings`. A mirror or migration call also needs an arm in
+//!    `tests/sim/src/recovery/calls.rs`.
 //!
 //! Other code reads the [`Description`] and does not list calls.
 
