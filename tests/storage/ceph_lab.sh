@@ -93,6 +93,9 @@ bluestore cache autotune = false
 bluestore cache size = 67108864
 osd class update on start = false
 osd numa auto affinity = false
+# This lengthens the read leases. If one expires while a test has stopped the only OSD, requests may hang for good.
+# Set at run time, it would apply only from the next OSD map on.
+osd heartbeat grace = 600
 EOF
     ceph-authtool --create-keyring "$dir/keyring" >/dev/null
     key mon. --cap mon 'allow *'

@@ -30,8 +30,6 @@ mod labs {
     #[test]
     fn a_guest_migrates_while_it_writes_and_no_key_leaks() {
         let Some(params) = ceph() else { return };
-        // This lengthens the read leases. If one expires in the outage below, the only OSD may delay requests for good.
-        sh("ceph config set osd osd_heartbeat_grace 600");
         let cluster = guests::cluster(2);
         cluster.ok(&format!("storage add ceph rbd {params}"));
         cluster.script(1, "instance-add-post.d", "10-env", "env; cat $GANETI_OPERATION_PATH");
