@@ -100,7 +100,8 @@ async fn tell(
         }
         // Marked before gathering: a change in between is told next.
         changes.mark_unchanged();
-        let gathering = Arc::clone(agent);
+        // From the start: the master counts on the interval, however long a report takes.
+        let (next, gathering) = (sleep(STATE_INTERVAL), Arc::clone(agent));
         let state = match tokio::task::spawn_blocking(move || gather(&gathering)).await {
             Ok(state) => Ok(state),
             Err(error) => Err(Status::internal(error.to_string())),
@@ -112,7 +113,7 @@ async fn tell(
         sleep(CHANGES_GATHERED).await;
         tokio::select! {
             changed = changes.changed() => changed.expect("the agent holds the sender"),
-            () = sleep(STATE_INTERVAL) => {}
+            () = next => {}
         }
     }
 }

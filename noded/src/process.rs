@@ -1,8 +1,16 @@
 //! Processes that outlive this daemon, found again by the pid file that their command lines name.
 
-use std::{io, os::fd::OwnedFd, path::Path};
+use std::{
+    collections::BTreeMap,
+    ffi::OsStr,
+    fs::File,
+    io::{self, Read},
+    os::{fd::OwnedFd, unix::ffi::OsStrExt},
+    path::{Path, PathBuf},
+    sync::{LazyLock, Mutex},
+};
 
-use muster_host::ProcessId;
+use muster_host::{Process, ProcessId, lock};
 use rustix::{
     io::Errno,
     process::{Pid, PidfdFlags, Signal},
@@ -10,19 +18,50 @@ use rustix::{
 
 /// How QEMU's programs are told of their pid file: the machine, and the storage daemon.
 const OPTIONS: [&[u8]; 2] = [b"-pidfile", b"--pidfile"];
+const PID_BYTES_MAX: u64 = 16;
 
-/// The process whose command line names this pid file. Found so, it is known whatever was recorded of it, and a number
-/// that is used again is never taken for it.
+/// The last known process of each pid file. It starts with the only scan of `/proc`, which finds those of an earlier
+/// daemon that have not written their pid files.
+static KNOWN: LazyLock<Mutex<BTreeMap<PathBuf, i32>>> = LazyLock::new(|| {
+    let entries = std::fs::read_dir("/proc").into_iter().flatten();
+    let numbers = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    Mutex::new(numbers.filter_map(|number| Some((pid_file_of(number)?, number))).collect())
+});
+
+fn pid_file_of(number: i32) -> Option<PathBuf> {
+    let line = std::fs::read(format!("/proc/{number}/cmdline")).ok()?;
+    let mut arguments = line.split(|byte| *byte == 0).skip_while(|argument| !OPTIONS.contains(argument));
+    arguments.nth(1).map(|path| OsStr::from_bytes(path).into())
+}
+
+/// Reads a pid file, which belongs to the guest's user.
+fn written(pid_file: &Path) -> Option<i32> {
+    let mut text = String::new();
+    File::open(pid_file).ok()?.take(PID_BYTES_MAX).read_to_string(&mut text).ok()?;
+    text.trim().parse().ok()
+}
+
+/// Notes a process that has just been started, and will write this pid file.
+pub(crate) fn spawned(pid_file: &Path, process: &Process) {
+    lock(&KNOWN).insert(pid_file.to_owned(), process.pid().as_raw_nonzero().get());
+}
+
+/// Finds the process whose command line names this pid file, so a number that is used again is never taken for it. The
+/// cost does not depend on the number of processes.
 pub(crate) fn find(pid_file: &Path) -> Option<ProcessId> {
-    let wanted = pid_file.as_os_str().as_encoded_bytes();
-    let entries = std::fs::read_dir("/proc").ok()?;
-    let numbers = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    numbers.into_iter().find_map(|number| {
-        let line = std::fs::read(format!("/proc/{number}/cmdline")).ok()?;
-        let mut arguments = line.split(|byte| *byte == 0);
-        let named = arguments.any(|argument| OPTIONS.contains(&argument)) && arguments.next() == Some(wanted);
-        if named { ProcessId::of(number) } else { None }
-    })
+    let known = lock(&KNOWN).get(pid_file).copied();
+    let mut candidates = written(pid_file).into_iter().chain(known);
+    let found = candidates.find(|number| pid_file_of(*number).is_some_and(|named| named == pid_file));
+    let mut all = lock(&KNOWN);
+    if all.get(pid_file).copied() == known {
+        // Between two programs a process has no command line, so only one that is gone is forgotten.
+        match found.or(known.filter(|number| Path::new(&format!("/proc/{number}")).exists())) {
+            Some(number) => all.insert(pid_file.to_owned(), number),
+            None => all.remove(pid_file),
+        };
+    }
+    drop(all);
+    ProcessId::of(found?)
 }
 
 /// Returns the command line of the process that names this pid file.

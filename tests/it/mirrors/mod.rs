@@ -3,6 +3,7 @@
 //! With `MUSTER_TEST_LONG` the rounds are as many as the promise is to be shown for.
 
 mod broken;
+mod dense;
 mod exports;
 mod hung_disk;
 mod idle_connections;

@@ -128,6 +128,7 @@ impl Launcher {
         fs::create_dir_all(&files.folder).map_err(|source| file_error("create", &files.folder, source))?;
         self.records.break_off(instance, |_| true)?;
         let (record, mut process) = self.execute(request, machine, begin, &files).await?;
+        process::spawned(&files.pid, &process);
         let begun = async {
             while !process::has_begun(&files.pid) {
                 sleep(BEGUN_AGAIN).await;
