@@ -15,6 +15,7 @@ mod hook_store;
 mod lock;
 mod logging;
 mod memory;
+mod no_proxy;
 mod old_state;
 mod pace;
 mod processes;
@@ -43,6 +44,7 @@ pub use self::{
     lock::{FileLock, lock, lock_read, lock_write, take_lock},
     logging::{Log, LogFormat, LoggingError, init_logging},
     memory::return_memory_regularly,
+    no_proxy::bypasses_proxy,
     old_state::{keep_old_state, remove_old_state},
     pace::Pace,
     processes::{

@@ -2,6 +2,8 @@
 
 use std::{io::Read, sync::Arc, time::Duration};
 
+use base64::{Engine, prelude::BASE64_STANDARD};
+use percent_encoding::percent_decode_str;
 use ureq::{
     Agent, Error, Proxy,
     http::{Response, Uri, header},
@@ -64,14 +66,24 @@ fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(parent, _)| parent)
 }
 
+/// Returns the header for a URL's credentials. ureq would send them without decoding.
+fn authorization(uri: &Uri) -> Option<String> {
+    let (credentials, _) = uri.authority()?.as_str().rsplit_once('@')?;
+    let mut decoded = Vec::from_iter(percent_decode_str(credentials));
+    decoded.extend((!credentials.contains(':')).then_some(b':'));
+    Some(format!("Basic {}", BASE64_STANDARD.encode(decoded)))
+}
+
 /// Returns the proxy for a URL as curl chooses it. ureq's own choice ignores the scheme.
 fn proxy(uri: &Uri) -> Result<Option<Proxy>, String> {
     let own = if is_https(uri) { ["https_proxy", "HTTPS_PROXY"] } else { ["http_proxy", "HTTP_PROXY"] };
-    let value = |name| Some((name, std::env::var(name).ok().filter(|value| !value.is_empty())?));
-    let Some((name, value)) = own.into_iter().chain(["all_proxy", "ALL_PROXY"]).find_map(value) else {
+    let variable = |name| Some((name, std::env::var(name).ok().filter(|value| !value.is_empty())?));
+    let Some((name, value)) = own.into_iter().chain(["all_proxy", "ALL_PROXY"]).find_map(variable) else {
         return Ok(None);
     };
-    if Proxy::try_from_env().is_some_and(|any| any.is_no_proxy(uri)) {
+    let exceptions = ["no_proxy", "NO_PROXY"].into_iter().find_map(variable);
+    if exceptions.is_some_and(|(_, list)| muster_host::bypasses_proxy(&list, uri.host().unwrap_or_default()))
+    {
         return Ok(None);
     }
     let proxy = Proxy::new(&value).ok().filter(|_| !value.starts_with("socks"));
@@ -87,18 +99,21 @@ fn tls() -> TlsConfig {
         .build()
 }
 
-fn get(uri: &Uri, tls: &TlsConfig) -> Result<Response<ureq::Body>, String> {
+fn get(uri: &Uri, proxy: Option<Proxy>, tls: &TlsConfig) -> Result<Response<ureq::Body>, String> {
     let config = Agent::config_builder()
         .max_redirects(0)
         .http_status_as_error(false)
-        .proxy(proxy(uri)?)
+        .proxy(proxy)
         .tls_config(tls.clone())
         .user_agent(format!("muster/{}", muster_host::VERSION))
         .timeout_resolve(Some(CONNECT_LIMIT))
         .timeout_connect(Some(CONNECT_LIMIT))
         .timeout_per_read(Some(STALL_LIMIT))
         .timeout_per_write(Some(STALL_LIMIT));
-    config.build().new_agent().get(uri).call().map_err(|error| {
+    let request = config.build().new_agent().get(uri);
+    let request =
+        authorization(uri).into_iter().fold(request, |it, value| it.header(header::AUTHORIZATION, value));
+    request.call().map_err(|error| {
         let host = uri.host().unwrap_or_default();
         if let Error::Io(error) = error {
             format!("the connection to {host} failed: {error}")
@@ -114,7 +129,7 @@ fn get(uri: &Uri, tls: &TlsConfig) -> Result<Response<ureq::Body>, String> {
 pub(super) fn open(url: &str) -> Result<(Box<dyn Read>, Option<u64>), String> {
     let (mut uri, tls) = (parse(url)?, tls());
     for _ in 0..=REDIRECTS_MAX {
-        let response = get(&uri, &tls)?;
+        let response = get(&uri, proxy(&uri)?, &tls)?;
         let location = response.headers().get(header::LOCATION).and_then(|location| location.to_str().ok());
         match (response.status().as_u16(), location) {
             (200, _) => {
@@ -148,6 +163,20 @@ mod tests {
         ] {
             assert_eq!(shown(url), expected);
         }
+    }
+
+    #[test]
+    fn credentials_are_decoded_and_sent_once() {
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let uri = parse(&format!("http://u%40x:p%2Fw@{}/", server.local_addr().unwrap())).unwrap();
+        let headers = std::thread::spawn(move || {
+            let lines = std::io::BufRead::lines(std::io::BufReader::new(server.accept().unwrap().0));
+            Vec::from_iter(lines.map(Result::unwrap).take_while(|line| !line.is_empty()))
+        });
+        get(&uri, None, &tls()).unwrap_err();
+        let sent =
+            Vec::from_iter(headers.join().unwrap().into_iter().filter(|it| it.starts_with("authorization")));
+        assert_eq!(sent, [format!("authorization: Basic {}", BASE64_STANDARD.encode("u@x:p/w"))]);
     }
 
     #[test]
