@@ -23,6 +23,8 @@ const MIB: u64 = 1024 * 1024;
 pub struct Estimator {
     /// Times and byte counts, oldest first. The counts rise strictly.
     samples: VecDeque<(Duration, u64)>,
+    /// The position, and the time at which it was reached.
+    position: (u64, Duration),
 }
 
 impl Estimator {
@@ -31,7 +33,12 @@ impl Estimator {
         let count = copy.sent_bytes.unwrap_or(copy.done_bytes);
         self.record(now, count);
         let counts_holes = copy.sent_bytes.is_none() && copy.kind() != CopyKind::Data;
-        let rate = self.rate(now, count, counts_holes);
+        if copy.done_bytes != self.position.0 {
+            self.position = (copy.done_bytes, now);
+        }
+        // A copy that skips holes or unchanged data sends nothing, but has not stalled.
+        let is_skipping = |rate| rate == 0 && now < self.position.1 + WINDOW;
+        let rate = self.rate(now, count, counts_holes).filter(|rate| !is_skipping(*rate));
         let seconds_left = rate.and_then(|rate| seconds_left(&copy, rate));
         CopyProgress { bytes_per_second: rate, seconds_left, ..copy }
     }
@@ -167,6 +174,13 @@ mod tests {
 
     fn positions(kind: CopyKind, done_mib: impl IntoIterator<Item = u64>) -> String {
         after(done_mib.into_iter().map(|done| copy(kind, done, 2000)))
+    }
+
+    #[test]
+    fn a_copy_that_advances_without_sending_has_not_stalled() {
+        let at = |done| CopyProgress { sent_bytes: Some(0), ..copy(CopyKind::Sparse, done, 2000) };
+        assert_eq!(after((0..20).map(at)), "19/2000 MiB");
+        assert_eq!(after((0..20).map(|second| at(second.min(5)))), "5/2000 MiB, 0 KiB/s, stalled");
     }
 
     #[test]
