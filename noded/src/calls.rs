@@ -125,11 +125,12 @@ fn dispatch(
         }
         NodeCall::ExportStage { export } => done(on.exports.stage(*export)),
         NodeCall::ExportPublish { export, manifest } => {
-            let path = on.exports.publish(*export, manifest, cancel).map_err(|error| error_chain(&error))?;
+            let path =
+                on.exports.publish(*export, manifest, tell, cancel).map_err(|error| error_chain(&error))?;
             Ok(Output { path: Some(path.display().to_string()), ..Output::default() })
         }
         NodeCall::ExportRemove { export } => done(on.exports.remove(*export)),
-        NodeCall::ExportCheck { export } => done(on.exports.check(*export, cancel)),
+        NodeCall::ExportCheck { export } => done(on.exports.check(*export, tell, cancel)),
         NodeCall::DisksSnapshot { instance, disks, .. } => {
             done(backup::copy_for_export(on, job, *instance, disks, task))
         }

@@ -37,7 +37,10 @@ pub(crate) use self::{
 };
 pub use self::{ext::parse_attach_output, lvm::parse_lvm_report, rbd::private_ceph_conf, stores::DiskStores};
 
-use crate::cancel::{Cancel, ENDED};
+use crate::{
+    cancel::{Cancel, ENDED},
+    progress::ProgressFn,
+};
 
 pub(crate) const MIB: u64 = 1024 * 1024;
 
@@ -171,10 +174,16 @@ pub trait ExportStore: Send + Sync {
     /// Adds the manifest (JSON text) and the images' checksums, and turns the staged export into a published one, at once
     /// for readers; gives its directory. One that is published with the same manifest is fine (a repeated call). On failure
     /// it stays staged. Reads all images; ends soon after it was cancelled.
-    fn publish(&self, export: Uuid, manifest: &str, cancel: &Cancel) -> Result<PathBuf, StorageError>;
+    fn publish(
+        &self,
+        export: Uuid,
+        manifest: &str,
+        tell: ProgressFn<'_>,
+        cancel: &Cancel,
+    ) -> Result<PathBuf, StorageError>;
 
     /// Compares the images of a published export with their checksums. Reads all images; ends soon after it was cancelled.
-    fn check(&self, export: Uuid, cancel: &Cancel) -> Result<(), StorageError>;
+    fn check(&self, export: Uuid, tell: ProgressFn<'_>, cancel: &Cancel) -> Result<(), StorageError>;
 
     /// Removes an export, staged or published; one that is gone is fine.
     fn remove(&self, export: Uuid) -> Result<(), StorageError>;

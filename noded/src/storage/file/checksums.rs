@@ -1,16 +1,24 @@
 //! The checksums of an export's images: `SHA256SUMS`, as `sha256sum` writes and checks it.
 
-use std::{collections::BTreeMap, fs::File, io, ops::ControlFlow};
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io,
+    ops::ControlFlow,
+    time::{Duration, Instant},
+};
 
 use sha2::{Digest, Sha256};
 
 use super::super::ImageName;
 use crate::{
     cancel::Cancel,
-    image::{CHUNK_BYTES_MAX, read_data},
+    image::read_data,
+    progress::{ProgressFn, copied},
 };
 
 pub(crate) const CHECKSUMS: &str = "SHA256SUMS";
+const REPORT_PERIOD: Duration = Duration::from_millis(500);
 
 /// An error computing a file's digest.
 #[derive(Debug)]
@@ -21,42 +29,39 @@ pub(super) enum DigestError {
     Cancelled,
 }
 
-/// The digest of a file's whole content, hexadecimal; its holes are not read.
-pub(super) fn digest(file: &File, cancel: &Cancel) -> Result<String, DigestError> {
+/// Returns the digest of a file's whole content, hexadecimal. Its holes are not read, but hashing them takes time too.
+pub(super) fn digest(file: &File, tell: ProgressFn<'_>, cancel: &Cancel) -> Result<String, DigestError> {
     let length = file.metadata().map_err(DigestError::Read)?.len();
-    let (mut hasher, mut position) = (Sha256::new(), 0);
+    let (mut hasher, mut position, begun, mut told) = (Sha256::new(), 0, Instant::now(), None::<Instant>);
+    // Hashes the zeros up to an offset, and the data there.
+    let mut advance = |offset: u64, data: &[u8]| {
+        let zeros = [0; 64 * 1024];
+        loop {
+            if cancel.is_cancelled() {
+                return Err(DigestError::Cancelled);
+            }
+            if told.is_none_or(|told| told.elapsed() >= REPORT_PERIOD) {
+                told = Some(Instant::now());
+                tell(copied(position, length, position / begun.elapsed().as_secs().max(1)));
+            }
+            let hole = usize::try_from(offset - position).unwrap_or(usize::MAX).min(zeros.len());
+            let piece = if hole == 0 { data } else { &zeros[..hole] };
+            hasher.update(piece);
+            position += u64::try_from(piece.len()).expect("usize fits into u64 on all our platforms");
+            if hole == 0 {
+                return Ok(());
+            }
+        }
+    };
     let mut going_on = Ok(());
     let read = read_data(file, length, |offset, data| {
-        going_on = zeros(&mut hasher, offset - position, cancel);
-        hasher.update(&data);
-        position = offset + u64::try_from(data.len()).expect("usize fits into u64 on all our platforms");
+        going_on = advance(offset, &data);
         if going_on.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
     going_on?;
     read.map_err(DigestError::Read)?;
-    zeros(&mut hasher, length - position, cancel)?;
+    advance(length, &[])?;
     Ok(hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
-}
-
-/// Takes so many zeros in.
-fn zeros(hasher: &mut Sha256, mut count: u64, cancel: &Cancel) -> Result<(), DigestError> {
-    let zeros = [0; 64 * 1024];
-    let piece = u64::try_from(CHUNK_BYTES_MAX).expect("usize fits into u64 on all our platforms");
-    loop {
-        if cancel.is_cancelled() {
-            return Err(DigestError::Cancelled);
-        }
-        let mut now = count.min(piece);
-        count -= now;
-        while now > 0 {
-            let size = usize::try_from(now).unwrap_or(usize::MAX).min(zeros.len());
-            hasher.update(&zeros[..size]);
-            now -= u64::try_from(size).expect("usize fits into u64 on all our platforms");
-        }
-        if count == 0 {
-            return Ok(());
-        }
-    }
 }
 
 pub(super) fn text(digests: &BTreeMap<String, String>) -> String {
@@ -79,6 +84,7 @@ mod tests {
     use std::os::unix::fs::FileExt;
 
     use super::*;
+    use crate::image::CHUNK_BYTES_MAX;
 
     #[test]
     fn a_digest_is_of_the_whole_content_with_its_holes() {
@@ -90,11 +96,23 @@ mod tests {
         content[2_000_003..2_000_016].copy_from_slice(b"in the middle");
         let expected: String = Sha256::digest(&content).iter().map(|byte| format!("{byte:02x}")).collect();
         let cancel = Cancel::default();
-        assert_eq!(digest(&file, &cancel).unwrap(), expected);
+        assert_eq!(digest(&file, &|_| (), &cancel).unwrap(), expected);
         cancel.cancel();
-        assert!(matches!(digest(&file, &cancel), Err(DigestError::Cancelled)));
-        let empty = digest(&tempfile::tempfile().unwrap(), &Cancel::default()).unwrap();
+        assert!(matches!(digest(&file, &|_| (), &cancel), Err(DigestError::Cancelled)));
+        let empty = digest(&tempfile::tempfile().unwrap(), &|_| (), &Cancel::default()).unwrap();
         assert_eq!(empty, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
+    }
+
+    #[test]
+    fn hashing_a_huge_hole_reports_its_progress() {
+        let (file, cancel) = (tempfile::tempfile().unwrap(), Cancel::default());
+        file.set_len(2 << 40).unwrap();
+        let cancel_at_progress = |progress: crate::progress::Progress| {
+            if progress.copy.is_some_and(|copy| copy.done_bytes > 0 && copy.total_bytes == 2 << 40) {
+                cancel.cancel();
+            }
+        };
+        assert!(matches!(digest(&file, &cancel_at_progress, &cancel), Err(DigestError::Cancelled)));
     }
 
     #[test]

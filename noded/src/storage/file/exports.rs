@@ -14,7 +14,7 @@ use super::{
     super::{ExportStore, ImageName, Listing, StorageError, file_uuid, names, sync_dir},
     checksums::{self, CHECKSUMS, DigestError},
 };
-use crate::{cancel::Cancel, storage::failed};
+use crate::{cancel::Cancel, progress::ProgressFn, storage::failed};
 
 /// The file that describes an export.
 pub(crate) const MANIFEST: &str = "manifest.json";
@@ -57,13 +57,14 @@ impl FileExports {
     fn digests(
         export: Uuid,
         folder: &Path,
+        tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<BTreeMap<String, String>, StorageError> {
         let images = names(folder).map_err(failed("list", folder))?.into_iter();
         let digest = |name: String| {
             let path = folder.join(&name);
             let file = File::open(&path).map_err(failed("open", &path))?;
-            match checksums::digest(&file, cancel) {
+            match checksums::digest(&file, tell, cancel) {
                 Ok(digest) => Ok((name, digest)),
                 Err(DigestError::Read(source)) => Err(failed("read", &path)(source)),
                 Err(DigestError::Cancelled) => Err(StorageError::Cancelled(export)),
@@ -88,7 +89,13 @@ impl ExportStore for FileExports {
         self.sync_folder()
     }
 
-    fn publish(&self, export: Uuid, manifest: &str, cancel: &Cancel) -> Result<PathBuf, StorageError> {
+    fn publish(
+        &self,
+        export: Uuid,
+        manifest: &str,
+        tell: ProgressFn<'_>,
+        cancel: &Cancel,
+    ) -> Result<PathBuf, StorageError> {
         let (published, staged) = (self.published(export), self.staged(export));
         if exists(&published)? {
             let path = published.join(MANIFEST);
@@ -100,7 +107,7 @@ impl ExportStore for FileExports {
         if !exists(&staged)? {
             return Err(StorageError::NoExport { what: "staged export", export });
         }
-        let digests = Self::digests(export, &staged, cancel)?;
+        let digests = Self::digests(export, &staged, tell, cancel)?;
         for (name, text) in [(CHECKSUMS, checksums::text(&digests).as_str()), (MANIFEST, manifest)] {
             let path = staged.join(name);
             write_atomic(&path, text.as_bytes(), MODE_PRIVATE)
@@ -110,7 +117,7 @@ impl ExportStore for FileExports {
         self.sync_folder().map(|()| published)
     }
 
-    fn check(&self, export: Uuid, cancel: &Cancel) -> Result<(), StorageError> {
+    fn check(&self, export: Uuid, tell: ProgressFn<'_>, cancel: &Cancel) -> Result<(), StorageError> {
         let published = self.published(export);
         if !exists(&published)? {
             return Err(StorageError::NoExport { what: "export", export });
@@ -124,7 +131,7 @@ impl ExportStore for FileExports {
         let text = fs::read_to_string(&path).map_err(failed("read", &path))?;
         let expected =
             checksums::parse(&text).ok_or_else(|| damaged(CHECKSUMS, "it is not a list of checksums"))?;
-        let found = Self::digests(export, &published, cancel)?;
+        let found = Self::digests(export, &published, tell, cancel)?;
         for (name, digest) in &expected {
             match found.get(name) {
                 Some(found) if found == digest => {}
@@ -221,7 +228,7 @@ mod tests {
         assert!(matches!(exports.open_read(EXPORT, &sda), Err(StorageError::NoExport { .. })));
         for _ in 0..2 {
             assert_eq!(
-                exports.publish(EXPORT, "{}", &Cancel::default()).unwrap(),
+                exports.publish(EXPORT, "{}", &|_| (), &Cancel::default()).unwrap(),
                 folder.path().join(EXPORT.to_string())
             );
         }
@@ -229,7 +236,7 @@ mod tests {
         exports.open_read(EXPORT, &sda).unwrap().0.read_to_string(&mut content).unwrap();
         assert_eq!(content, "new");
         assert!(matches!(
-            exports.publish(EXPORT, "[]", &Cancel::default()),
+            exports.publish(EXPORT, "[]", &|_| (), &Cancel::default()),
             Err(StorageError::OtherExport(EXPORT))
         ));
         assert!(matches!(exports.stage(EXPORT), Err(StorageError::OtherExport(EXPORT))));
@@ -249,8 +256,11 @@ mod tests {
             exports.open_write(EXPORT, &name).unwrap().write_all(text.as_bytes()).unwrap();
         }
         cancel.cancel();
-        assert!(matches!(exports.publish(EXPORT, "{}", &cancel), Err(StorageError::Cancelled(EXPORT))));
-        exports.publish(EXPORT, "{}", &Cancel::default()).unwrap();
+        assert!(matches!(
+            exports.publish(EXPORT, "{}", &|_| (), &cancel),
+            Err(StorageError::Cancelled(EXPORT))
+        ));
+        exports.publish(EXPORT, "{}", &|_| (), &Cancel::default()).unwrap();
         let place = folder.path().join(EXPORT.to_string());
         // The site's own tool agrees.
         let tool = std::process::Command::new("sha256sum")
@@ -260,9 +270,9 @@ mod tests {
         let checked = tool.unwrap();
         assert!(checked.status.success(), "{checked:?}");
 
-        let check = || exports.check(EXPORT, &Cancel::default()).map_err(|error| error.to_string());
+        let check = || exports.check(EXPORT, &|_| (), &Cancel::default()).map_err(|error| error.to_string());
         check().unwrap();
-        assert!(matches!(exports.check(EXPORT, &cancel), Err(StorageError::Cancelled(EXPORT))));
+        assert!(matches!(exports.check(EXPORT, &|_| (), &cancel), Err(StorageError::Cancelled(EXPORT))));
         let fails = |part: &str| {
             let error = check().unwrap_err();
             assert!(error.contains(part), "{error}");
@@ -285,13 +295,16 @@ mod tests {
     fn what_is_not_there_is_named() {
         let (_folder, exports, sda) = store();
         assert!(matches!(
-            exports.publish(EXPORT, "{}", &Cancel::default()),
+            exports.publish(EXPORT, "{}", &|_| (), &Cancel::default()),
             Err(StorageError::NoExport { .. })
         ));
         assert!(matches!(exports.open_write(EXPORT, &sda), Err(StorageError::NoExport { .. })));
-        assert!(matches!(exports.check(EXPORT, &Cancel::default()), Err(StorageError::NoExport { .. })));
+        assert!(matches!(
+            exports.check(EXPORT, &|_| (), &Cancel::default()),
+            Err(StorageError::NoExport { .. })
+        ));
         exports.stage(EXPORT).unwrap();
-        exports.publish(EXPORT, "{}", &Cancel::default()).unwrap();
+        exports.publish(EXPORT, "{}", &|_| (), &Cancel::default()).unwrap();
         assert!(matches!(exports.open_read(EXPORT, &sda), Err(StorageError::NoImage { .. })));
     }
 
@@ -300,7 +313,7 @@ mod tests {
         let (folder, exports, _) = store();
         exports.stage(EXPORT).unwrap();
         exports.stage(Uuid::from_u128(10)).unwrap();
-        exports.publish(EXPORT, "{}", &Cancel::default()).unwrap();
+        exports.publish(EXPORT, "{}", &|_| (), &Cancel::default()).unwrap();
         fs::write(folder.path().join("README"), b"").unwrap();
         let own = vec![EXPORT, Uuid::from_u128(10)];
         assert_eq!(exports.list().unwrap(), Listing { own, unknown: vec!["README".to_owned()] });
