@@ -41,6 +41,7 @@ pub(crate) struct Tool {
     label: String,
     words: Vec<String>,
     limit: Duration,
+    limit_advice: &'static str,
     lock: Option<PathBuf>,
     cancel: Cancel,
     pub(super) env: Vec<(String, String)>,
@@ -59,6 +60,7 @@ impl Tool {
     pub(super) fn new(context: &Context, volume: Option<&VolumeRef>, label: &str, words: &[&str]) -> Self {
         Tool {
             lock: volume.map(|volume| context.file(volume, "lock")),
+            limit_advice: " (the pool's parameter timeout extends that)",
             ..Tool::unlocked(context.limit, label, words)
         }
     }
@@ -69,6 +71,7 @@ impl Tool {
             label: label.to_owned(),
             words: Vec::new(),
             limit,
+            limit_advice: "",
             cancel: Cancel::default(),
             lock: None,
             env: vec![("LC_ALL".to_owned(), "C".to_owned())],
@@ -82,6 +85,11 @@ impl Tool {
     pub(crate) fn args(mut self, words: &[&str]) -> Self {
         self.words.extend(words.iter().map(|word| (*word).to_owned()));
         self
+    }
+
+    /// Gives more time to a tool that works on all of a volume, for at least this rate.
+    pub(super) fn for_size(self, size_mib: u64, mib_per_s: u64) -> Self {
+        Tool { limit: self.limit + Duration::from_secs(size_mib / mib_per_s), ..self }
     }
 
     /// Gives more time to a tool that may be interrupted safely, and lets a cancellation do so.
@@ -116,7 +124,7 @@ impl Tool {
                 format!("was not started: an earlier call for the volume has not ended within {seconds} s"),
             ),
             End::Exit(Exit::Code(TIMED_OUT)) | End::TimedOut => {
-                (None, format!("timed out after {seconds} s"))
+                (None, format!("timed out after {seconds} s{}", self.limit_advice))
             }
             End::Exit(Exit::Code(code)) if !(SIGNALLED + 1..SIGNALLED + 32).contains(&code) => {
                 (Some(code), format!("failed with exit status {code}"))

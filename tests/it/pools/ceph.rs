@@ -74,6 +74,27 @@ mod labs {
         assert_eq!(sh("rbd ls muster"), "");
     }
 
+    #[test]
+    fn a_full_pool_is_reported_and_a_large_image_is_removed_from_it() {
+        let Some(params) = ceph() else { return };
+        let cluster = guests::cluster(1);
+        cluster.ok(&format!("storage add ceph rbd {params},timeout=6"));
+        // Without an object map, Ceph deletes every possible object.
+        sh("rbd create --size 128G --image-feature layering muster/large");
+        let add = "instance add -t rbd -n node1 -m 32M -o none --no-start --no-install --ignore-ipolicy";
+        cluster.ok(&format!("{add} --disk 0:adopt=large large1"));
+        let begun = Instant::now();
+        cluster.ok("instance remove -f large1").does_not_say("timed out");
+        println!("removed 128 GiB in {:?}", begun.elapsed());
+        cluster.ok("instance add -t rbd -n node1 -s 16M -m 32M -o none web1");
+
+        sh("ceph osd set-full-ratio 0.00001");
+        wait_for("verify reports it", || cluster.gnt("cluster verify").stdout.contains("marked it as full"));
+        cluster.gnt("instance add -t rbd -n node1 -s 16M -m 32M -o none web2").exits(1).says(&["pool ceph"]);
+        cluster.ok("instance remove -f --shutdown-timeout 0 web1").does_not_say("warning");
+        assert_eq!(sh("rbd ls muster; rados -p muster ls | grep muster_clients || true"), "");
+    }
+
     /// The hardest case: the old guest has never written, so it holds no lock, and Ceph has forgotten it.
     #[test]
     fn no_write_of_a_thawed_guest_reaches_the_image_after_a_failover() {

@@ -12,6 +12,8 @@ use crate::storage::{StorageError, driver::Context, tool::Tool};
 const REQUIRED: [&str; 6] = ["create", "attach", "detach", "remove", "grow", "setinfo"];
 /// Runs `$0` unless the file `$1` says that it has succeeded before. This works without the daemon.
 const ONCE: &str = r#"[ -e "$1" ] || { "$0" && : >"$1"; }"#;
+/// Extends the time limit of the scripts that may wipe a whole volume.
+const WIPE_MIB_PER_S: u64 = 100;
 
 pub(super) struct Provider<'a> {
     context: &'a Context,
@@ -84,6 +86,14 @@ impl<'a> Provider<'a> {
             }
             None => tool.args(&[&path.to_string_lossy()]),
         };
+        if ["create", "grow", "remove"].contains(&script) {
+            let given = more
+                .iter()
+                .filter(|(name, _)| name.ends_with("_SIZE"))
+                .filter_map(|(_, mib)| mib.parse().ok());
+            let size_mib = given.chain(volume.info.as_ref().map(|info| info.size_mib)).max();
+            tool = tool.for_size(size_mib.unwrap_or(0), WIPE_MIB_PER_S);
+        }
         tool.directory.clone_from(&self.directory);
         let mut set = |name: &str, value: &str| tool.env.push((name.to_ascii_uppercase(), value.to_owned()));
         set("VOL_NAME", volume.id().as_str());

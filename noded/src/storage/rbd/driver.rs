@@ -22,6 +22,9 @@ const BUSY: u8 = 16;
 const EXISTS: u8 = 17;
 /// Ceph drops the watch of a killed client after 30 s.
 const BUSY_LIMIT: Duration = Duration::from_secs(40);
+/// Ceph deletes each object of 4 MiB separately, ten at a time. This allows 80 ms for one.
+const REMOVAL_MIB_PER_S: u64 = 512;
+const FULL: &str = "Ceph has marked it as full, so its guests' writes hang until space is free";
 /// The wait for a monitor, which must end before QEMU's start is given up.
 const CONNECT_LIMIT_S: u64 = 20;
 
@@ -142,6 +145,14 @@ fn space_of(df: &Value, pool: &str) -> Option<Space> {
     Some(Space { total, free: total.saturating_sub(stored) })
 }
 
+/// Finds a pool's flag in the output of `ceph osd pool ls detail`. A full OSD and a quota both set it.
+fn is_full(pools: &Value, pool: &str) -> bool {
+    let found = pools.as_array().and_then(|all| all.iter().find(|it| it["pool_name"] == pool));
+    found
+        .and_then(|it| it["flags_names"].as_str())
+        .is_some_and(|flags| flags.split(',').any(|it| it == "full"))
+}
+
 impl PoolDriver for Rbd {
     fn report(&self, list: bool) -> Result<v1::PoolReport, StorageError> {
         self.guest()?;
@@ -150,6 +161,11 @@ impl PoolDriver for Rbd {
         match self.tool(None, &["ceph", "df", "detail", "--format", "json"])?.json() {
             Ok(df) => report.space = space_of(&df, self.0.param("pool")).map(Space::thin),
             Err(error) => report.warnings.push(format!("its free space is unknown: {}", error_chain(&error))),
+        }
+        // The flag is in the OSD map, so it needs no manager.
+        let pools = self.tool(None, &["ceph", "osd", "pool", "ls", "detail", "--format", "json"])?.json();
+        if pools.is_ok_and(|pools| is_full(&pools, self.0.param("pool"))) {
+            report.space.get_or_insert_default().full = Some(FULL.to_owned());
         }
         let prefix = VolumeId::generate(self.0.pool.kind, self.0.cluster, Uuid::nil(), 0)
             .to_string()
@@ -193,6 +209,7 @@ impl PoolDriver for Rbd {
     fn remove(&self, volume: &VolumeRef) -> Result<Vec<String>, StorageError> {
         // An image that has clones waits in the trash, and Ceph deletes it with the last one.
         let tool = self.on(volume, &["rm", "--no-progress", "--rbd-move-parent-to-trash-on-remove=true"])?;
+        let tool = tool.for_size(volume.info.as_ref().map_or(0, |info| info.size_mib), REMOVAL_MIB_PER_S);
         self.unless_absent(
             volume,
             while_busy(BUSY_LIMIT.min(self.0.limit), |code, _| code == BUSY, || tool.run()),

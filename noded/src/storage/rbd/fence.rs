@@ -71,7 +71,8 @@ impl Rbd {
     }
 
     pub(super) fn forget_clients(&self, volume: &VolumeRef) -> Result<(), StorageError> {
-        self.on_optional_record(volume, "rm", &[]).map(drop)
+        // In a full pool, the removal would wait for the space that it frees.
+        self.on_optional_record(volume, "rm", &["--force-full"]).map(drop)
     }
 }
 
