@@ -53,6 +53,18 @@ fn mirror(cluster: &Cluster) {
     cluster.ok("instance remove -f --shutdown-timeout 0 web1");
 }
 
+/// Checks that udev reads a label on a guest's volume only without the package's rule.
+fn labels(cluster: &Cluster) {
+    cluster.ok("instance add -t plain -n node1 -s 8M -o none --no-start web1");
+    let device = activate(cluster);
+    let probe = format!("udevadm trigger --settle {device}; udevadm info {device}");
+    assert!(sh(&format!("mke2fs -q -L guest {device}; {probe}")).contains("by-label/guest"));
+    let rule = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/udev/58-muster-volumes.rules");
+    let found = sh(&format!("install -Dt /run/udev/rules.d {rule}; udevadm control --reload; {probe}"));
+    assert!(!found.contains("by-label") && !found.contains("ID_FS_"), "{found}");
+    cluster.ok("instance remove -f web1");
+}
+
 fn ownership_and_space(cluster: &Cluster) {
     let add = |flags| cluster.gnt(&format!("instance add -t plain -n node1 -o none --no-start {flags} web1"));
     add("--ignore-capacity -s 1G").exits(1).says(&["space in pool muster", "insufficient free space"]);
@@ -85,6 +97,7 @@ mod labs {
         let cluster = Cluster::with(&["--nodes", "2", "--hypervisor", "qemu"]);
         cluster.ok("cluster modify --accel tcg --vg-name muster");
         cluster.ok("storage add thin lvm vg=muster thinpool=pool devices=/dev/ubda");
+        labels(&cluster);
         mirror(&cluster);
         ownership_and_space(&cluster);
     }
