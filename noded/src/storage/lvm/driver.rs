@@ -34,7 +34,9 @@ const ADOPTED: &str = "muster.adopted";
 const ZERO_STEP_BYTES: u64 = 256 * MIB;
 /// udev opens a device for a moment after a writer has closed it.
 const BUSY_LIMIT: Duration = Duration::from_secs(5);
-const REPORT: [&str; 5] = ["--reportformat", "json", "--units", "b", "--nosuffix"];
+/// Without the setting, Debian 13's LVM puts its errors into the report.
+const REPORT: [&str; 7] =
+    ["--reportformat", "json", "--units", "b", "--nosuffix", "--config", "log/report_command_log=0"];
 
 pub(in crate::storage) struct Lvm(pub(in crate::storage) Context);
 
