@@ -38,6 +38,9 @@ pub enum GuestCommand {
         /// Force off the guests that are still running after this time.
         #[arg(long, value_name = "DURATION", default_value = "120s", value_parser = parse_timeout)]
         timeout: Duration,
+        /// Add this much to the timeout for each running guest, because they share the host's disks.
+        #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_timeout)]
+        per_guest: Duration,
     },
     /// Accept guests again after `stop-guests`.
     AllowGuests,
@@ -53,13 +56,23 @@ impl Subcommands for GuestCommand {
     fn run(self, config: &Config) -> Result<(), PartError> {
         let runtime = Runtime::new()?;
         let ended = match self {
-            GuestCommand::StopGuests { timeout } => runtime.block_on(stop(config, timeout)),
+            GuestCommand::StopGuests { timeout, per_guest } => {
+                let more = per_guest.saturating_mul(running_guests(config));
+                runtime.block_on(stop(config, timeout.saturating_add(more).min(TIMEOUT_MAX)))
+            }
             GuestCommand::AllowGuests => runtime.block_on(allow(config)),
         };
         // A thread may hang on a guest's storage.
         runtime.shutdown_background();
         ended
     }
+}
+
+/// Counts the running QEMU guests, without a daemon.
+fn running_guests(config: &Config) -> u32 {
+    let folders = std::fs::read_dir(config.node_dir().join("qemu")).into_iter().flatten().flatten();
+    let running = folders.filter(|folder| crate::process::find(&folder.path().join("pid")).is_some());
+    running.count().try_into().unwrap_or(u32::MAX)
 }
 
 /// Prints a line. A closed terminal must not interrupt a shutdown.

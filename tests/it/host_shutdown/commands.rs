@@ -120,7 +120,10 @@ fn bad_timeouts_and_the_hook_daemon_are_refused() {
 #[test]
 fn systemd_waits_longer_than_the_command() {
     let stop = unit_setting("ExecStop");
-    let timeout_ms = muster_core::duration::parse_ms(stop.split_once("--timeout ").unwrap().1).unwrap();
-    let longest = Duration::from_millis(timeout_ms) + Duration::from_secs(60);
+    let ms = |option| {
+        muster_core::duration::parse_ms(stop.split(' ').skip_while(|it| *it != option).nth(1).unwrap())
+            .unwrap()
+    };
+    let longest = Duration::from_millis(ms("--timeout") + 500 * ms("--per-guest")) + Duration::from_secs(60);
     assert!(Duration::from_secs(unit_setting("TimeoutStopSec").parse().unwrap()) > longest);
 }
