@@ -68,7 +68,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         migration_downtime: _,
     } = &guest.hv;
     let name = escaped(guest.name.as_str());
-    line.option("-name", format!("guest={name},debug-threads=on"));
+    line.option("-name", format!("guest={name}"));
     line.option("-uuid", guest.uuid.to_string());
     if !machine_layout.is_ganeti() {
         // Lets a guest read its name (`product_serial`), since several may boot the same system.
@@ -115,7 +115,7 @@ fn topology(counts: [u32; 4]) -> String {
 fn monitors(line: &mut Line, sockets: Sockets) {
     for (id, fd) in [("control", sockets.control), ("operator", sockets.operator)] {
         line.option("-chardev", format!("socket,id={id},fd={fd},server=on,wait=off"));
-        line.option("-mon", format!("chardev={id},mode=control"));
+        line.option("-qmp", format!("chardev:{id}"));
     }
 }
 
