@@ -87,7 +87,10 @@ impl MachineTypeCache {
         };
         let accel = probe::accel(guest.hv.accelerator(), users);
         let Some(machine) = &guest.machine else {
-            let (cpu, mirrors_host) = cpu(&guest.hv.cpu_type, accel);
+            let (mut cpu, mirrors_host) = cpu(&guest.hv.cpu_type, accel);
+            if !(cpu.contains("phys-bits") || mirrors_host && accel == Accel::Kvm) {
+                cpu.extend(address_bits(guest.be.memory_mib()).map(|bits| format!(",phys-bits={bits}")));
+            }
             return Ok(Machine { accel, machine_type, cpu, host_cpu: mirrors_host.then(cpu_model) });
         };
         if machine.accel == Accel::Kvm && (accel != Accel::Kvm || !probe::has_kvm_device()) {
@@ -123,6 +126,13 @@ fn cpu(wanted: &CpuType, accel: Accel) -> (String, bool) {
         (model, _) => model,
     };
     (format!("{model}{flags}"), matches!(model, "host" | "max"))
+}
+
+/// Returns the width of physical addresses for a guest, if QEMU's default of 40 bits is too small.
+fn address_bits(memory_mib: u64) -> Option<u32> {
+    // The windows for devices follow the memory. On AMD CPUs, all that would reach 1,012 GiB moves above 1 TiB.
+    const FITS_MIB: u64 = 960 << 10;
+    (memory_mib > FITS_MIB).then(|| (memory_mib + (1 << 20) + (128 << 10)).next_power_of_two().ilog2() + 20)
 }
 
 /// Refuses a guest that mirrors another CPU model than this node's, unless the mismatch is to be ignored.
@@ -173,6 +183,20 @@ mod tests {
             ("IvyBridge,+pcid", Accel::Kvm, "IvyBridge,+pcid", false),
         ] {
             assert_eq!(cpu(&CpuType::parse(wanted).unwrap(), accel), (expected.to_owned(), mirrors_host));
+        }
+    }
+
+    #[test]
+    fn qemu_accepts_the_address_width_of_a_huge_guest() {
+        assert_eq!(address_bits(512 << 10), None);
+        for (gib, model) in [(960, "EPYC"), (1000, "EPYC"), (1024, "Nehalem"), (2048, "EPYC")] {
+            let bits = address_bits(gib << 10).map(|bits| format!(",phys-bits={bits}")).unwrap_or_default();
+            let script = format!(
+                "echo quit | {PROGRAM} -machine q35,accel=tcg,memory-backend=ram -cpu {model}{bits} -m {gib}G -S \
+                 -object memory-backend-ram,id=ram,size={gib}G,reserve=off -nodefaults -display none -monitor stdio"
+            );
+            let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+            assert!(output.status.success(), "{gib} GiB: {}", String::from_utf8_lossy(&output.stderr));
         }
     }
 
