@@ -128,6 +128,11 @@ pub(super) async fn force(guest: &Guest) -> Result<(), HypervisorError> {
     killed(guest).await
 }
 
+/// Returns the time that a killed QEMU may take to exit. The kernel frees its memory first, at about 6 GiB a second.
+fn kill_limit(memory_mib: u64) -> Duration {
+    QUIT_LIMIT + Duration::from_secs(memory_mib / 2048)
+}
+
 /// Ends QEMU without asking it.
 pub(super) async fn killed(guest: &Guest) -> Result<(), HypervisorError> {
     let instance = guest.instance;
@@ -141,12 +146,23 @@ pub(super) async fn killed(guest: &Guest) -> Result<(), HypervisorError> {
         }
         guest.ended().await;
     };
-    let seconds = QUIT_LIMIT.as_secs();
-    timeout(QUIT_LIMIT, killing).await.map_err(|_| HypervisorError::SurvivedKill { instance, seconds })
+    let limit = kill_limit(guest.spec().map_or(0, |spec| spec.be.memory_mib()));
+    let seconds = limit.as_secs();
+    timeout(limit, killing).await.map_err(|_| HypervisorError::SurvivedKill { instance, seconds })
 }
 
 /// Forces a guest off and forgets it.
 pub(super) async fn remove(guests: &Guests, guest: &Guest) -> Result<(), HypervisorError> {
     force(guest).await?;
     guests.forget(guest.instance)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_guest_has_time_to_free_its_memory() {
+        assert_eq!([128, 512 << 10].map(|mib| kill_limit(mib).as_secs()), [5, 261]);
+    }
 }
