@@ -255,7 +255,6 @@ pub(crate) fn bitmap_remove(bitmap: &Bitmap) -> Command {
 #[derive(Debug, Clone, Copy, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum InitialCopy {
-    Full,
     Top,
     None,
 }

@@ -47,7 +47,7 @@ const JOB: &str = "move-job";
 const REPORT_PERIOD: Duration = Duration::from_millis(500);
 /// Between two looks while the guest is paused.
 const PAUSED_PERIOD: Duration = Duration::from_millis(2);
-/// A copy that does not advance for so long is given up. QEMU reports no progress while it zeroes the target.
+/// A copy that does not advance for so long is given up.
 const STALL_LIMIT: Duration = Duration::from_secs(3600);
 
 fn failed(guest: &Guest, words: String) -> HypervisorError {
@@ -201,7 +201,8 @@ impl DiskMover {
                 job_id: job,
                 device: source.key.node(),
                 target: key.node(),
-                sync: InitialCopy::Full,
+                // `full` would first zero the target, without progress and without a way to cancel.
+                sync: InitialCopy::Top,
                 filter_node_name: None,
                 granularity: None,
             };
