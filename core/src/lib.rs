@@ -8,6 +8,7 @@ pub mod certificates;
 pub mod change;
 pub mod cloud_init;
 pub mod comparison;
+pub mod cpu;
 pub mod devices;
 pub mod disk_template;
 pub mod duration;

@@ -15,6 +15,8 @@ pub struct Properties {
     pub rescue: Option<Rescue>,
     /// A guest that is up keeps running while its primary node changes.
     pub moves_live: bool,
+    /// That node may lack CPU features of the guest.
+    pub ignores_cpu: bool,
     /// It gives an instance new disks, so any node can take it, including its present ones.
     pub allocates: bool,
     /// It adds or removes image files on nodes.

@@ -132,6 +132,7 @@ impl Size {
             tags: self.tags.clone(),
             required_nodes: self.be.required_nodes.clone(),
             preferred_nodes: self.be.preferred_nodes.clone(),
+            cpu: None,
         }
     }
 

@@ -65,6 +65,7 @@ impl Violation {
             Violation::Exclusion { .. } => "exclusion tag",
             Violation::Separated { .. } => "together tag",
             Violation::Migration { .. } => "migration tags",
+            Violation::Cpu { .. } => "CPU features",
         }
     }
 
@@ -80,7 +81,8 @@ impl Violation {
             Violation::Filtered
             | Violation::Exclusion { .. }
             | Violation::Separated { .. }
-            | Violation::Migration { .. } => 1.0,
+            | Violation::Migration { .. }
+            | Violation::Cpu { .. } => 1.0,
             Violation::Closed
             | Violation::NoSharedStorage
             | Violation::PoolUnusable { .. }
@@ -90,6 +92,17 @@ impl Violation {
 }
 
 impl Model {
+    fn describe_cpu(&self, guest: &Guest, from: usize, to: usize) -> String {
+        let cpus = &self.layout().cpus;
+        let lost =
+            guest.cpu.as_ref().zip(cpus.pair(from, to)).map(|(cpu, pair)| cpus.lost_between(cpu, pair));
+        format!(
+            "lacks CPU features that the guest has on {}: {} (--ignore-cpu-mismatch allows it)",
+            self.layout().name(from),
+            lost.unwrap_or_default().join(", ")
+        )
+    }
+
     /// Describes a violation, to follow the name of its node.
     pub(super) fn describe(&self, guest: &Guest, node: usize, violation: Violation) -> String {
         let (name, pools) = (|node| self.layout().name(node), &self.layout().nodes[node].pools);
@@ -161,6 +174,7 @@ impl Model {
                     Vec::from_iter(tags[from].requires.difference(&tags[node].accepts).map(String::as_str));
                 format!("does not accept migrations from {} (tag {})", name(from), missing.join(", "))
             }
+            Violation::Cpu { from } => self.describe_cpu(guest, from, node),
         }
     }
 

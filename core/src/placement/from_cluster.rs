@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
+    cpus::GuestCpu,
     hosts::{Host, Hosts},
     layout::{self, Amounts, Group, Layout, NodeState, amount, real, whole},
     model::{Guest, Model, Nodes, Power},
@@ -71,6 +72,10 @@ impl Guest {
             tags: instance.tags.to_texts(),
             required_nodes: be.required_nodes,
             preferred_nodes: be.preferred_nodes,
+            cpu: (instance.up && cluster.hypervisor.migrates_live()).then(|| {
+                let hv = cluster.hv_of(instance);
+                GuestCpu { accel: hv.accelerator(), cpu_type: hv.cpu_type }
+            }),
         }
     }
 
@@ -209,6 +214,7 @@ fn layout_of(cluster: &Cluster, hosts: &Hosts) -> Layout {
             total,
             limit,
             host_cpus: 0,
+            cpu: host.and_then(|host| host.cpu.clone()),
         })
     };
     let nodes = cluster.nodes.values().filter(|node| !node.hooks_only).filter_map(node).collect();

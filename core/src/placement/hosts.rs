@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use crate::{facts::NodeFacts, names::NodeName, shared_map::SharedMap, storage::PoolName};
+use crate::{cpu::HostCpu, facts::NodeFacts, names::NodeName, shared_map::SharedMap, storage::PoolName};
 
 /// The resources that a node last reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -17,6 +17,7 @@ pub struct Host {
     pub lacks_shared_storage: bool,
     /// The added pools that it has reported on.
     pub pools: BTreeMap<PoolName, PoolState>,
+    pub cpu: Option<Arc<HostCpu>>,
 }
 
 /// A node's report on a storage pool, without the figures that change with every write.

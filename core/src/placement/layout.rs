@@ -1,12 +1,13 @@
 //! The part of a model that no move changes: groups and nodes, with their limits.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
+    cpus::CpuKinds,
     pools::Room,
     tags::{NodeTags, TagRules},
 };
-use crate::{groups::AllocPolicy, ipolicy::InstancePolicy, params::NodeFields};
+use crate::{cpu::HostCpu, groups::AllocPolicy, ipolicy::InstancePolicy, params::NodeFields};
 
 /// The largest amount in a model. Sums of a million such amounts still fit in an `i64`.
 pub(super) const AMOUNT_MAX: i64 = 1 << 40;
@@ -93,6 +94,7 @@ pub(super) struct Node {
     pub(super) limit: Amounts,
     /// The CPUs that the host itself counts as using.
     pub(super) host_cpus: i64,
+    pub(super) cpu: Option<Arc<HostCpu>>,
 }
 
 impl Node {
@@ -126,6 +128,7 @@ pub(super) struct Layout {
     pub(super) scales: Vec<[f64; 3]>,
     /// By group: its online nodes.
     pub(super) online: Vec<Vec<usize>>,
+    pub(super) cpus: CpuKinds,
     by_name: BTreeMap<String, usize>,
 }
 
@@ -150,6 +153,7 @@ impl Layout {
         }
         let by_name = nodes.iter().enumerate().map(|(index, node)| (node.name().to_owned(), index)).collect();
         Layout {
+            cpus: CpuKinds::of(&nodes),
             groups,
             nodes,
             cluster_tags,

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `model`, `layout`, `usage`, `tags` | nodes, instances, and the sums over them |
 //! | `score` | Ganeti's cluster score, and the objectives of the searches |
-//! | `rules`, `redundancy` | the one check of a change: capacity, N+1, tags and node filters |
+//! | `rules`, `redundancy`, `cpus` | the one check of a change: capacity, N+1, tags, node filters and CPU features |
 //! | `choose`, `explain` | the choice of nodes for one instance, and the reasons when there is none |
 //! | `problems` | the rules that the present state breaks |
 //! | `capacity`, `balance` | the two searches; they are slow, so they never run in the engine |
@@ -18,6 +18,7 @@
 mod balance;
 mod capacity;
 mod choose;
+mod cpus;
 mod explain;
 mod from_cluster;
 mod hosts;

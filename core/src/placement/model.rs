@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
+    cpus::{GuestCpu, Losses},
     layout::{Amounts, Layout},
     pools::Shares,
     score::Objective,
@@ -40,9 +41,17 @@ pub struct Guest {
     pub(super) tags: Vec<String>,
     pub(super) required_nodes: Option<NodeFilter>,
     pub(super) preferred_nodes: Option<NodeFilter>,
+    /// `None` if it may migrate to any CPU.
+    pub(super) cpu: Option<GuestCpu>,
 }
 
 impl Guest {
+    /// Lets it migrate to nodes that lack some of its CPU features, if `is_ignored`.
+    #[must_use]
+    pub fn ignoring_cpu(self, is_ignored: bool) -> Self {
+        Guest { cpu: self.cpu.filter(|_| !is_ignored), ..self }
+    }
+
     /// Returns what it takes of its primary node.
     pub(super) fn on_primary(&self) -> Amounts {
         let disk = if self.reach == Reach::AnyNode { 0 } else { self.size.disk };
@@ -85,6 +94,8 @@ pub struct Model {
     by_name: BTreeMap<String, usize>,
     /// The nodes that pass each filter that an instance has.
     selections: BTreeMap<NodeFilter, Arc<[bool]>>,
+    /// The same for each CPU that an instance has.
+    losses: Vec<(GuestCpu, Option<Losses>)>,
 }
 
 impl Model {
@@ -94,6 +105,7 @@ impl Model {
             entries: Vec::new(),
             by_name: BTreeMap::new(),
             selections: BTreeMap::new(),
+            losses: Vec::new(),
         }
     }
 
@@ -104,6 +116,15 @@ impl Model {
     /// Returns the cluster score, which is that of `hbal --ignore-dynu` summed over the groups. Lower is better.
     pub fn score(&self) -> f64 {
         self.usage.value(&Objective::SCORE)
+    }
+
+    fn losses_of(&mut self, cpu: &GuestCpu) -> Option<Losses> {
+        if let Some((_, losses)) = self.losses.iter().find(|(known, _)| known == cpu) {
+            return losses.clone();
+        }
+        let losses = self.layout().cpus.losses(cpu);
+        self.losses.push((cpu.clone(), losses.clone()));
+        losses
     }
 
     /// Resolves an instance's tags and filters against the layout.
@@ -117,7 +138,9 @@ impl Model {
             (guest.required_nodes.as_ref().map(&mut select), guest.preferred_nodes.as_ref().map(&mut select));
         let shared = guest.tags.iter().filter_map(|tag| Some((tag, layout.tag_rules.affinity(tag)?)));
         let tags = shared.map(|(tag, affinity)| (self.usage.tag_index(tag), affinity)).collect();
-        let rules = Rules { tags, desired: layout.tag_rules.desired(&guest.tags), required, preferred };
+        let (desired, cpu_losses) =
+            (layout.tag_rules.desired(&guest.tags), guest.cpu.as_ref().and_then(|cpu| self.losses_of(cpu)));
+        let rules = Rules { tags, desired, required, preferred, cpu_losses };
         let primary = guest.on_primary();
         Demand {
             primary,

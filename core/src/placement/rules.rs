@@ -70,14 +70,19 @@ pub(super) enum Violation {
     Migration {
         from: usize,
     },
+    /// The guest would lose CPU features that it has on `from`.
+    Cpu {
+        from: usize,
+    },
 }
 
 impl Violation {
     pub(super) fn severity(self) -> Severity {
         match self {
-            Violation::Closed | Violation::NoSharedStorage | Violation::PoolUnusable { .. } => {
-                Severity::Closed
-            }
+            Violation::Closed
+            | Violation::NoSharedStorage
+            | Violation::PoolUnusable { .. }
+            | Violation::Cpu { .. } => Severity::Closed,
             Violation::Filtered => Severity::Required,
             Violation::Unmeasured
             | Violation::Memory { .. }
@@ -185,6 +190,11 @@ impl Usage {
             let requires = &self.layout.node_tags[from].requires;
             if !requires.is_empty() && !requires.is_subset(&self.layout.node_tags[node].accepts) {
                 report(node, Violation::Migration { from })?;
+            }
+            if let Some(losses) = change.demand.rules.as_ref().and_then(|rules| rules.cpu_losses.as_ref())
+                && self.layout.cpus.pair(from, node).is_some_and(|pair| losses.contains(&pair))
+            {
+                report(node, Violation::Cpu { from })?;
             }
         }
         for &(tag, affinity) in change.demand.rules.iter().flat_map(|rules| &rules.tags) {

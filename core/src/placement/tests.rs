@@ -1,6 +1,7 @@
 //! Tests of the model, mostly on clusters in the text format.
 
 mod balancing;
+mod cpus;
 mod formats;
 mod rules;
 

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
+    cpus::Losses,
     layout::{Amounts, Layout},
     pools::{Share, Shares},
     score::{Objective, Points, Sums},
@@ -46,6 +47,7 @@ pub(super) struct Rules {
     /// By node.
     pub(super) required: Option<Arc<[bool]>>,
     pub(super) preferred: Option<Arc<[bool]>>,
+    pub(super) cpu_losses: Option<Losses>,
 }
 
 /// An instance's requirements, resolved against a layout.

@@ -77,12 +77,7 @@ fn allocate(count: u32, template: DiskTemplate) {
     let name = |index| NodeName::parse(&format!("node{index}")).unwrap();
     cluster.nodes.extend((2..=count).map(|index| (name(index), Node { name: name(index), ..first.clone() })));
     let facts = NodeFacts { memory_mib: Some(128 << 10), cpus: Some(32), ..examples::node_facts() };
-    let host = Arc::new(Host {
-        facts,
-        disk_mib: Some(1 << 20),
-        lacks_shared_storage: false,
-        pools: Default::default(),
-    });
+    let host = Arc::new(Host { facts, disk_mib: Some(1 << 20), ..Host::default() });
     let known = cluster.nodes.keys().map(|name| (name.clone(), host.clone())).collect();
     let (mut model, context) =
         (Model::of(&cluster, &Hosts { known, ..Hosts::default() }), examples::context());

@@ -56,6 +56,7 @@ impl StoredFacts {
             disk_mib: self.disk_mib,
             lacks_shared_storage: self.lacks_shared_storage,
             pools: BTreeMap::new(),
+            cpu: None,
         }
     }
 }

@@ -25,6 +25,7 @@ impl Simulation {
             ..muster_core::ops::examples::node_facts()
         };
         let host = Arc::new(Host {
+            cpu: None,
             facts,
             disk_mib: Some(1 << 20),
             lacks_shared_storage: false,

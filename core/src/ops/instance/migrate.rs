@@ -28,7 +28,7 @@ pub struct InstanceMigrate {
     pub instance: InstanceName,
     /// Where it goes; for one that has no secondary, as it can go to any node.
     pub node: Option<NodeName>,
-    /// Migrates a guest with `cpu_type=host` between different CPU models.
+    /// Migrates a guest to a node that lacks some of its CPU features.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignore_cpu_mismatch: bool,
     /// Fails over an instance that cannot be migrated, because it is down or its hypervisor cannot migrate.
@@ -180,7 +180,8 @@ impl Operation for InstanceMigrate {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties { is_copy: true, moves_live: true, ..Properties::default() }
+        let ignores_cpu = self.ignore_cpu_mismatch;
+        Properties { is_copy: true, moves_live: true, ignores_cpu, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -199,8 +199,8 @@ impl<'a> Relocation<'a> {
             is_last_resort: false,
             tolerated: self.tolerated(instance),
         }];
-        let request =
-            Request { guest: Guest::of(cluster, instance), is_live, candidates, excluded: BTreeMap::new() };
+        let guest = Guest::of(cluster, instance).ignoring_cpu(self.options.ignore_cpu_mismatch);
+        let request = Request { guest, is_live, candidates, excluded: BTreeMap::new() };
         let nodes = self.model.choose(&request, 1).map_err(Refusal)?.nodes;
         Ok(NodeName::parse(&nodes.secondary.unwrap_or(nodes.primary))
             .expect("the model has the cluster's nodes"))

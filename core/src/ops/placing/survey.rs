@@ -147,7 +147,8 @@ impl Survey {
         );
         let Some(instance) = found else { return Err(too_few(roles, &excluded)) };
         let is_live = op.properties().moves_live && instance.up;
-        let request = Request { guest: Guest::of(given.cluster, &instance), is_live, candidates, excluded };
+        let guest = Guest::of(given.cluster, &instance).ignoring_cpu(op.properties().ignores_cpu);
+        let request = Request { guest, is_live, candidates, excluded };
         Ok(Survey { roles, instance, request })
     }
 

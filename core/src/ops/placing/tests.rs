@@ -51,6 +51,7 @@ fn a_moving_instance_counts_on_both_nodes_until_its_job_ends() {
     let cluster = examples::cluster();
     let facts = crate::facts::NodeFacts { memory_mib: Some(3000), ..examples::node_facts() };
     let host = Arc::new(Host {
+        cpu: None,
         facts,
         disk_mib: Some(1 << 20),
         lacks_shared_storage: false,

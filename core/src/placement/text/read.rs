@@ -204,6 +204,7 @@ fn node<'a>(
         total,
         limit: Amounts { memory: free(3, "free memory")?, disk: free(5, "free disk space")?, vcpus },
         host_cpus,
+        cpu: None,
     };
     Ok((node, total.memory - amount(2, "host memory")?))
 }
@@ -251,6 +252,7 @@ fn instance<'a>(
         tags: row.list(9),
         required_nodes: None,
         preferred_nodes: None,
+        cpu: None,
     };
     Ok((guest, at))
 }
