@@ -59,6 +59,9 @@ pub struct Description<'a> {
     pub destroys_data: bool,
     /// Whether it reports progress only while it waits, and then says for what.
     pub explains_waits: bool,
+    /// Whether it leaves a running guest paused until a later call that `resumes`.
+    pub pauses: bool,
+    pub resumes: bool,
 }
 
 impl<'a> Description<'a> {

@@ -249,7 +249,7 @@ impl MigrationCall {
                     .needs(3, FEATURE)
             }
             MigrationCall::Send { instance, name, peer, .. } => {
-                Description::new(format!("send {name} to {peer}"))
+                Description { pauses: true, ..Description::new(format!("send {name} to {peer}")) }
                     .affects(*instance, GuestEffect::Change)
                     .needs(3, FEATURE)
             }

@@ -226,7 +226,8 @@ impl NodeCall {
                 Description { explains_waits: true, ..start.affects(guest.uuid, GuestEffect::Start) }
             }
             NodeCall::GuestResume { instance, name } => {
-                Description::new(format!("resume {name}")).affects(*instance, GuestEffect::Start)
+                Description { resumes: true, ..Description::new(format!("resume {name}")) }
+                    .affects(*instance, GuestEffect::Start)
             }
             NodeCall::GuestStop { instance, name, .. } => {
                 Description::new(format!("stop {name}")).affects(*instance, GuestEffect::Stop)

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Op, Refusal, mirror::replica_check::ReplicaCheck};
 use crate::{
-    calls::Call,
+    calls::{Call, Description},
     edit::Edit,
     hooks::{Env, HookPhase, HookPolicy, OPERATION_VARIABLE},
     model::Instance,
@@ -154,6 +154,20 @@ impl Plan {
         begun.any(|step| {
             matches!(step.kind, StepKind::Final | StepKind::Attempted { .. } | StepKind::Kept { .. })
         })
+    }
+
+    /// Lists the nodes whose reports are awaited after a step that has changed a guest. A paused guest must not wait for
+    /// a report, so those of the whole pause follow its end.
+    pub fn nodes_to_refresh(&self, index: usize) -> BTreeSet<&NodeName> {
+        let find = |test: fn(&Description<'_>) -> bool| {
+            self.steps.iter().position(|it| matches!(&it.call, Call::Node(_, call) if test(&call.describe())))
+        };
+        let first = match find(|it| it.pauses).zip(find(|it| it.resumes)) {
+            Some((start, end)) if (start..end).contains(&index) => return BTreeSet::new(),
+            Some((start, end)) if index == end => start,
+            Some(_) | None => index,
+        };
+        self.steps.iter().take(index + 1).skip(first).filter_map(|step| step.call.node()).collect()
     }
 
     /// Returns the instance that it commits.

@@ -244,7 +244,7 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, c
             let answer = execute_on(handle, &node, &id, &call, &progress).await;
             if call.describe().changes_guest() {
                 // Whoever is told of the job's end sees its effect in the next list.
-                handle.nodes.refresh_live(std::slice::from_ref(&node)).await;
+                handle.nodes.refresh_live(&nodes_to_refresh(handle, &id).unwrap_or_else(|| vec![node])).await;
             }
             answer
         }
@@ -261,6 +261,12 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, c
         }
     };
     handle.answer(Input::CallAnswered(id, answer)).await;
+}
+
+/// Returns `None` for a call that is not one of the plan's steps.
+fn nodes_to_refresh(handle: &ClusterHandle, id: &CallId) -> Option<Vec<NodeName>> {
+    let CallStep::Step(index) = id.step else { return None };
+    Some(handle.view.job(id.job)?.job.prepared()?.plan.nodes_to_refresh(index).into_iter().cloned().collect())
 }
 
 async fn execute_on(

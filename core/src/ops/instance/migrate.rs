@@ -318,6 +318,15 @@ mod tests {
     }
 
     #[test]
+    fn no_report_is_awaited_while_the_guest_is_paused() {
+        let (cluster, context, op) = InstanceMigrate::examples().remove(0);
+        let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
+        let send = plan.steps.iter().position(|step| step.call.text().starts_with("send ")).unwrap();
+        let counts = Vec::from_iter((send - 1..plan.steps.len()).map(|it| plan.nodes_to_refresh(it).len()));
+        assert_eq!(counts, [1, 0, 0, 0, 0, 0, 0, 2]);
+    }
+
+    #[test]
     fn the_nodes_and_their_files_change_places_in_a_new_generation() {
         let (cluster, context, op) = InstanceMigrate::examples().remove(0);
         let before = &cluster.instances[&op.instance];
