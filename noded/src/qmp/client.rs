@@ -8,6 +8,7 @@ use std::{
     os::fd::BorrowedFd,
     path::Path,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use muster_host::lock;
@@ -20,12 +21,12 @@ use tokio::{
         unix::{OwnedReadHalf, OwnedWriteHalf},
     },
     sync::{OwnedSemaphorePermit, Semaphore, broadcast, oneshot},
-    time::timeout,
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    COMMAND_LIMIT, CONNECT_LIMIT, Event, QmpError, URGENT_LIMIT,
+    COMMAND_LIMIT, CONNECT_LIMIT, Event, FLUSH_LIMIT, QmpError, URGENT_LIMIT,
     command::Command,
     wire::{Failure, Greeting, Line, Request},
 };
@@ -62,12 +63,24 @@ struct Waiting {
     next: u64,
     /// Gone when the connection has ended: nobody would answer.
     answers: Option<BTreeMap<u64, Pending>>,
+    /// When QEMU last answered a command that awaited a flush.
+    flushed: Option<Instant>,
+}
+
+/// The way in which a command reaches QEMU's main loop.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Ordinary,
+    AwaitsFlush,
+    OutOfBand,
 }
 
 /// A command that QEMU has not answered. An in-band command keeps its slot even after its caller has given up.
 struct Pending {
     answer: oneshot::Sender<Result<Value, Failure>>,
     slot: Option<OwnedSemaphorePermit>,
+    /// When it was sent, if it awaits a flush.
+    flushing_since: Option<Instant>,
 }
 
 impl Shared {
@@ -81,10 +94,20 @@ impl Shared {
         waiting.answers.iter().flatten().any(|(_, it)| it.slot.is_some() && it.answer.is_closed())
     }
 
+    /// Whether a flush explains why a command has had no answer.
+    fn is_flushing(&self) -> bool {
+        let waiting = self.lock();
+        let oldest = waiting.answers.iter().flatten().find_map(|(_, it)| it.flushing_since);
+        oldest.map_or(waiting.flushed.is_some_and(|at| at.elapsed() < COMMAND_LIMIT), |since| {
+            since.elapsed() < FLUSH_LIMIT
+        })
+    }
+
     /// A new id, and where its answer will come; `None` when the connection has ended.
     fn expect(
         &self,
         slot: Option<OwnedSemaphorePermit>,
+        mode: Mode,
     ) -> Option<(u64, oneshot::Receiver<Result<Value, Failure>>)> {
         let mut waiting = self.lock();
         waiting.next += 1;
@@ -92,7 +115,10 @@ impl Shared {
         let (sender, receiver) = oneshot::channel();
         let answers = waiting.answers.as_mut()?;
         answers.retain(|_, pending| pending.slot.is_some() || !pending.answer.is_closed());
-        answers.insert(id, Pending { answer: sender, slot });
+        answers.insert(
+            id,
+            Pending { answer: sender, slot, flushing_since: (mode == Mode::AwaitsFlush).then(Instant::now) },
+        );
         Some((id, receiver))
     }
 }
@@ -120,7 +146,7 @@ impl Qmp {
         let text = read_line(&mut reader).await.ok_or_else(ended)?;
         let greeting: Greeting =
             serde_json::from_str(&text).map_err(|error| QmpError::Protocol(error.to_string()))?;
-        let waiting = Waiting { next: 0, answers: Some(BTreeMap::new()) };
+        let waiting = Waiting { answers: Some(BTreeMap::new()), ..Waiting::default() };
         let (events, _) = broadcast::channel(EVENTS_MAX);
         let shared = Arc::new(Shared { waiting: Mutex::new(waiting), events });
         let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
@@ -134,9 +160,10 @@ impl Qmp {
         Ok(client)
     }
 
-    /// Executes a command within [`COMMAND_LIMIT`], and decodes its reply.
+    /// Executes a command, and decodes its reply. [`COMMAND_LIMIT`] does not count while a live QEMU awaits a flush.
     pub(crate) async fn run<R>(&self, mut command: Command<R>) -> Result<R, QmpError> {
-        let reply = self.execute(command.name, command.arguments.take()).await?;
+        let mode = if command.awaits_flush { Mode::AwaitsFlush } else { Mode::Ordinary };
+        let reply = self.send(command.name, command.arguments.take(), mode, None).await?;
         command.decode(reply)
     }
 
@@ -145,7 +172,7 @@ impl Qmp {
     /// # Errors
     /// When QEMU refuses it, or does not answer.
     pub async fn execute(&self, command: &str, arguments: Value) -> Result<Value, QmpError> {
-        self.send(command, arguments, false, None).await
+        self.send(command, arguments, Mode::Ordinary, None).await
     }
 
     /// Executes a command that overtakes those which wait, also where the main loop hangs.
@@ -153,7 +180,7 @@ impl Qmp {
     /// # Errors
     /// As [`Qmp::execute`].
     pub(crate) async fn run_out_of_band(&self, command: Command) -> Result<(), QmpError> {
-        self.send(command.name, command.arguments, true, None).await.map(drop)
+        self.send(command.name, command.arguments, Mode::OutOfBand, None).await.map(drop)
     }
 
     /// Executes a command in the main loop if that responds, and otherwise out of band. It may run twice.
@@ -177,7 +204,7 @@ impl Qmp {
     pub(crate) async fn run_with_fd(&self, mut command: Command, fd: BorrowedFd<'_>) -> Result<(), QmpError> {
         let silent = |_| QmpError::Silent { what: command.name.to_owned(), limit: COMMAND_LIMIT };
         let _passing = timeout(COMMAND_LIMIT, self.passing.lock()).await.map_err(silent)?;
-        self.send("getfd", json!({ "fdname": FD_NAME }), false, Some(fd)).await?;
+        self.send("getfd", json!({ "fdname": FD_NAME }), Mode::Ordinary, Some(fd)).await?;
         command.arguments["fdname"] = FD_NAME.into();
         self.run(command).await
     }
@@ -189,37 +216,62 @@ impl Qmp {
     pub async fn pass_fd(&self, name: &str, fd: BorrowedFd<'_>) -> Result<(), QmpError> {
         let silent = |_| QmpError::Silent { what: "getfd".to_owned(), limit: COMMAND_LIMIT };
         let _passing = timeout(COMMAND_LIMIT, self.passing.lock()).await.map_err(silent)?;
-        self.send("getfd", json!({ "fdname": name }), false, Some(fd)).await.map(drop)
+        self.send("getfd", json!({ "fdname": name }), Mode::Ordinary, Some(fd)).await.map(drop)
     }
 
     async fn send(
         &self,
         command: &str,
         arguments: Value,
-        out_of_band: bool,
+        mode: Mode,
         fd: Option<BorrowedFd<'_>>,
     ) -> Result<Value, QmpError> {
-        let ended = || QmpError::Ended { what: command.to_owned() };
-        let asked = async {
-            let slot = if out_of_band { None } else { self.in_band.clone().acquire_owned().await.ok() };
-            let mut writer = self.writer.lock().await;
-            let (id, answer) = self.shared.expect(slot).ok_or_else(ended)?;
-            let request = Request::new(command, &arguments, out_of_band, id);
-            let mut line =
-                serde_json::to_vec(&request).map_err(|error| QmpError::Protocol(error.to_string()))?;
-            line.push(b'\n');
-            write(&mut writer, &line, fd).await.map_err(|_| ended())?;
-            drop(writer);
-            answer.await.map_err(|_| ended())
-        };
-        match timeout(COMMAND_LIMIT, asked).await {
-            Ok(Ok(Ok(value))) => Ok(value),
-            Ok(Ok(Err(Failure { class, description }))) => {
-                Err(QmpError::Refused { command: command.to_owned(), class, description })
+        let late = async {
+            let mut limit = Duration::ZERO;
+            loop {
+                sleep(COMMAND_LIMIT).await;
+                limit += COMMAND_LIMIT;
+                let may_flush = mode != Mode::OutOfBand && limit < FLUSH_LIMIT && self.shared.is_flushing();
+                if !may_flush || !self.is_alive().await {
+                    return QmpError::Silent { what: command.to_owned(), limit };
+                }
             }
-            Ok(Err(error)) => Err(error),
-            Err(_) => Err(QmpError::Silent { what: command.to_owned(), limit: COMMAND_LIMIT }),
+        };
+        tokio::select! {
+            biased;
+            answer = self.exchange(command, &arguments, mode, fd) => answer,
+            error = late => Err(error),
         }
+    }
+
+    /// Whether QEMU's monitor thread answers, which needs no main loop.
+    async fn is_alive(&self) -> bool {
+        let asked = self.exchange("query-yank", &Value::Null, Mode::OutOfBand, None);
+        matches!(timeout(CONNECT_LIMIT, asked).await, Ok(Ok(_)))
+    }
+
+    /// Sends a command, and awaits its answer without a limit.
+    async fn exchange(
+        &self,
+        command: &str,
+        arguments: &Value,
+        mode: Mode,
+        fd: Option<BorrowedFd<'_>>,
+    ) -> Result<Value, QmpError> {
+        let (ended, out_of_band) = (|| QmpError::Ended { what: command.to_owned() }, mode == Mode::OutOfBand);
+        let slot = if out_of_band { None } else { self.in_band.clone().acquire_owned().await.ok() };
+        let mut writer = self.writer.lock().await;
+        let (id, answer) = self.shared.expect(slot, mode).ok_or_else(ended)?;
+        let request = Request::new(command, arguments, out_of_band, id);
+        let mut line = serde_json::to_vec(&request).map_err(|error| QmpError::Protocol(error.to_string()))?;
+        line.push(b'\n');
+        write(&mut writer, &line, fd).await.map_err(|_| ended())?;
+        drop(writer);
+        answer.await.map_err(|_| ended())?.map_err(|Failure { class, description }| QmpError::Refused {
+            command: command.to_owned(),
+            class,
+            description,
+        })
     }
 
     /// What happens from now on.
@@ -269,8 +321,9 @@ async fn read(
         match Line::parse(&text) {
             Ok(Line::Event(event)) if text.len() <= EVENT_BYTES_MAX => drop(shared.events.send(event)),
             Ok(Line::Answer { id, result }) => {
-                let asked = shared.lock().answers.as_mut().and_then(|answers| answers.remove(&id));
-                if let Some(asked) = asked {
+                let mut waiting = shared.lock();
+                if let Some(asked) = waiting.answers.as_mut().and_then(|answers| answers.remove(&id)) {
+                    waiting.flushed = asked.flushing_since.map(|_| Instant::now()).or(waiting.flushed);
                     // Whoever asked may have given up.
                     let _given_up = asked.answer.send(result);
                 }

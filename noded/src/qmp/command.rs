@@ -20,13 +20,14 @@ use super::{
 pub(crate) struct Command<R = ()> {
     pub(super) name: &'static str,
     pub(super) arguments: Value,
+    pub(super) awaits_flush: bool,
     parse: fn(Value) -> serde_json::Result<R>,
 }
 
 impl Command {
     /// Describes a command whose reply has no content.
     pub(crate) fn action(name: &'static str, arguments: Value) -> Self {
-        Command { name, arguments, parse: |_| Ok(()) }
+        Command { name, arguments, awaits_flush: false, parse: |_| Ok(()) }
     }
 }
 
@@ -35,7 +36,12 @@ impl<R> Command<R> {
     where
         R: DeserializeOwned,
     {
-        Command { name, arguments, parse: serde_json::from_value }
+        Command { name, arguments, awaits_flush: false, parse: serde_json::from_value }
+    }
+
+    /// Gives it, and the commands behind it, up to [`super::FLUSH_LIMIT`].
+    pub(crate) fn awaiting_flush(self) -> Self {
+        Command { awaits_flush: true, ..self }
     }
 
     pub(super) fn decode(&self, reply: Value) -> Result<R, QmpError> {
@@ -320,7 +326,8 @@ pub(crate) fn job_dismiss(id: &str) -> Command {
 // Migration.
 
 pub(crate) fn query_migrate() -> Command<MigrationInfo> {
-    Command::query("query-migrate", Value::Null)
+    // A migration flushes the disks and sends its last pass with the main loop locked.
+    Command::query("query-migrate", Value::Null).awaiting_flush()
 }
 
 pub(crate) fn query_migrate_parameters() -> Command<MigrationParameters> {
@@ -363,7 +370,7 @@ pub(crate) fn migrate_continue() -> Command {
 }
 
 pub(crate) fn migrate_cancel() -> Command {
-    Command::action("migrate_cancel", Value::Null)
+    Command::action("migrate_cancel", Value::Null).awaiting_flush()
 }
 
 /// Closes the connection of a migration.

@@ -6,6 +6,8 @@
 
 mod client;
 pub(crate) mod command;
+#[cfg(test)]
+pub(crate) mod mock;
 pub(crate) mod objects;
 pub(crate) mod reply;
 #[cfg(test)]
@@ -22,6 +24,9 @@ pub use wire::Event;
 pub const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// How long an ordinary command may take: QEMU answers within milliseconds, unless its main loop hangs.
 pub const COMMAND_LIMIT: Duration = Duration::from_secs(10);
+/// How long a command may take that waits for a flush. QEMU reports no progress of that, and answers nothing else
+/// meanwhile. A spinning disk writes 90,000 scattered pages in this time.
+pub(crate) const FLUSH_LIMIT: Duration = Duration::from_secs(if cfg!(test) { 12 } else { 600 });
 /// How long an urgent command waits for the main loop before it is sent out of band.
 const URGENT_LIMIT: Duration = Duration::from_millis(500);
 

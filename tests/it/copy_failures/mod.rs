@@ -10,6 +10,7 @@ mod overlaps;
 mod rekey;
 mod sample;
 mod site;
+mod slow_disk;
 mod switchover;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -20,7 +20,7 @@ pub(super) const LOOK_PERIOD: Duration = Duration::from_millis(100);
 /// Between two looks at a job that is about to pause.
 const PAUSE_PERIOD: Duration = Duration::from_millis(10);
 /// The time for one request to a busy disk, for which a job waits before it ends.
-pub(super) const REQUEST_LIMIT: Duration = Duration::from_secs(30);
+const REQUEST_LIMIT: Duration = Duration::from_secs(30);
 
 /// The timeout of a wait.
 #[derive(Debug, Clone, Copy)]

@@ -19,7 +19,7 @@ use muster_core::{calls::DiskMove, spec::DiskSpec, storage::VolumeRef};
 use uuid::Uuid;
 
 use super::{
-    block_jobs::{self, LOOK_PERIOD, Limit, REQUEST_LIMIT},
+    block_jobs::{self, LOOK_PERIOD, Limit},
     disk_key::DiskKey,
     files::{file_error, gone},
     graph::{self, DiskNode},
@@ -36,7 +36,7 @@ use crate::{
     hypervisor::{DiskMoves, HotplugError, HypervisorError, MoveEnd},
     progress::{ProgressFn, copied},
     qmp::{
-        Qmp,
+        FLUSH_LIMIT, Qmp,
         command::{self, InitialCopy, MirrorOptions},
         reply::{BlockJob, JobStatus},
     },
@@ -121,12 +121,12 @@ async fn switch(guest: &Guest, client: &Qmp, disks: &DiskMove) -> Result<(), Hyp
     let (count, jobs) = (disks.volumes.len(), block_jobs::list(guest, client, JOB).await?);
     check_jobs(guest, &jobs, count)?;
     for job in jobs {
-        // A job that is ready then completes its copy, and ends without an error.
+        // A job that is ready then completes and flushes its copy, and ends without an error.
         ask(guest, client, command::block_job_cancel(&job.id)).await?;
     }
     let check = |jobs: Vec<BlockJob>| ready(outcome(guest, &jobs, count, JobStatus::Concluded));
-    let late = || failed(guest, format!("the copy did not complete within {} s", REQUEST_LIMIT.as_secs()));
-    block_jobs::wait(guest, client, JOB, PAUSED_PERIOD, Limit::Total(REQUEST_LIMIT), check)
+    let late = || failed(guest, format!("the copy did not complete within {} s", FLUSH_LIMIT.as_secs()));
+    block_jobs::wait(guest, client, JOB, PAUSED_PERIOD, Limit::Total(FLUSH_LIMIT), check)
         .await?
         .ok_or_else(late)??;
     let open = graph::disks(guest, client).await?;

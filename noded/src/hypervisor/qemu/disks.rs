@@ -44,7 +44,7 @@ pub(super) async fn close_volume(guest: &Guest, volume: Uuid) -> Result<(), Hype
             return Err(HypervisorError::DiskInUse { volume });
         }
         mirror::remove_mirrors_of(guest, volume).await?;
-        ask(guest, &client, command::blockdev_del(&disk.key.node())).await?;
+        ask(guest, &client, command::blockdev_del(&disk.key.node()).awaiting_flush()).await?;
     }
     guest.publish_spec(|spec| spec.disks.retain(|disk| disk.volume.name != volume))
 }

@@ -128,6 +128,9 @@ async fn listen(guest: &Guest, client: &Arc<Qmp>, events: &mut Receiver<Event>) 
                 // First, so that the pause is never reported without its cause.
                 io_retry::refresh(guest, client).await?;
                 guest.set_state(State::Paused);
+                if let Err(error) = guest.run_state.release_abandoned(client).await {
+                    tracing::warn!(guest = %guest.instance, %error, "cannot resume a guest after a slow flush");
+                }
             }
         }
         if is_first {

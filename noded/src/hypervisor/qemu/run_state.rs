@@ -91,6 +91,8 @@ impl Reason {
 struct Reasons {
     files: GuestFiles,
     held: BTreeSet<Reason>,
+    /// The reason of a `stop` that has timed out. QEMU still executes it, and no operation awaits that.
+    abandoned: Option<Reason>,
 }
 
 impl Reasons {
@@ -103,6 +105,7 @@ impl Reasons {
     }
 
     fn remove(&mut self, which: impl Fn(Reason) -> bool) -> Result<(), HypervisorError> {
+        self.abandoned.take_if(|reason| which(*reason));
         for reason in Reason::ALL.into_iter().filter(|reason| which(*reason)) {
             if self.held.remove(&reason)
                 && let Some(path) = reason.marker(&self.files)
@@ -137,7 +140,7 @@ pub(super) struct RunControl {
 impl RunControl {
     pub(super) fn load(instance: Uuid, files: &GuestFiles) -> Self {
         let held = Reason::ALL.into_iter().filter(|reason| reason.is_stored(files)).collect();
-        RunControl { instance, reasons: Mutex::new(Reasons { files: files.clone(), held }) }
+        RunControl { instance, reasons: Mutex::new(Reasons { files: files.clone(), held, abandoned: None }) }
     }
 
     async fn lock(&self) -> MutexGuard<'_, Reasons> {
@@ -191,12 +194,23 @@ impl RunControl {
             reasons.add(Reason::Unknown)?;
         }
         reasons.add(announced.reason)?;
-        self.send(client, stop()).await
+        let stopped = client.run(stop().awaiting_flush()).await;
+        reasons.abandoned = matches!(stopped, Err(QmpError::Silent { .. })).then_some(announced.reason);
+        stopped.map_err(|error| self.failed(error))
+    }
+
+    /// Releases the reason of a pause that took effect only after its operation had failed.
+    pub(super) async fn release_abandoned(&self, client: &Qmp) -> Result<(), HypervisorError> {
+        let abandoned = self.reasons.try_lock().ok().and_then(|reasons| reasons.abandoned);
+        match abandoned {
+            Some(reason) => self.release(client, reason).await,
+            None => Ok(()),
+        }
     }
 
     /// Flushes the volumes of a guest that the caller has paused.
     pub(super) async fn flush(&self, client: &Qmp) -> Result<(), HypervisorError> {
-        self.send(client, stop()).await
+        self.send(client, stop().awaiting_flush()).await
     }
 
     /// Removes a reason, and resumes the guest if it was the last. Does nothing if it does not apply.
@@ -265,7 +279,7 @@ impl RunControl {
 
     /// Pauses the QEMU of another manager from which this guest is taken over.
     pub(super) async fn pause_sender(&self, sender: &Qmp) -> Result<(), HypervisorError> {
-        self.send(sender, stop()).await
+        self.send(sender, stop().awaiting_flush()).await
     }
 
     /// Resumes that QEMU, once this guest's own has been killed.
@@ -284,4 +298,38 @@ fn stop() -> Command {
 
 fn cont() -> Command {
     Command::action("cont", Value::Null)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::qmp::{FLUSH_LIMIT, mock};
+
+    #[tokio::test]
+    async fn a_guest_resumes_after_a_flush_that_outlasts_its_limit() {
+        let mut status = "running";
+        let client = mock::connect(move |name| {
+            status = match name {
+                "stop" => "paused",
+                "cont" => "running",
+                _ => status,
+            };
+            (
+                if name == "stop" { 2 * FLUSH_LIMIT.as_secs() } else { 0 },
+                json!({ "return": { "status": status } }),
+            )
+        })
+        .await;
+        let folder = tempfile::tempdir().unwrap();
+        let control =
+            RunControl::load(Uuid::nil(), &GuestFiles::of(folder.path(), folder.path(), Uuid::nil()));
+        let announced = control.announce(&client, Reason::DiskMove).await.unwrap();
+        let error = control.pause(&client, announced).await.unwrap_err().to_string();
+        assert!(error.contains("no answer to stop within 20 s"), "{error}");
+        assert_eq!(query(&client).await.unwrap(), VmStatus::Paused);
+        control.release_abandoned(&client).await.unwrap();
+        assert_eq!(query(&client).await.unwrap(), VmStatus::Running);
+    }
 }
