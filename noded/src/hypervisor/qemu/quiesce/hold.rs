@@ -14,7 +14,7 @@ use crate::{
         AgentError, CaptureRequest,
         qemu::{guest::Guest, guest_agents::check_port, guests::Guests, run_state::Reason},
     },
-    qmp::Qmp,
+    qmp::{FLUSH_LIMIT, Qmp},
 };
 
 const STATUS_LIMIT: Duration = Duration::from_secs(10);
@@ -22,6 +22,14 @@ const STATUS_LIMIT: Duration = Duration::from_secs(10);
 const FREEZE_LIMIT: Duration = Duration::from_secs(30);
 const IDLE_LIMIT: Duration = Duration::from_secs(30);
 const POLL_PERIOD: Duration = Duration::from_millis(20);
+/// More than the guard takes to start and to poll.
+const GUARD_LAG: Duration = Duration::from_secs(1);
+
+/// Returns the time that a freeze gets beyond [`FREEZE_LIMIT`]. Linux lets a fifth of its memory be dirty, and a spinning
+/// disk writes 200 MB a second. A thaw could not interrupt that flush.
+fn flush_time(memory_mib: u64) -> Duration {
+    Duration::from_secs(memory_mib / 1024).min(FLUSH_LIMIT)
+}
 
 /// A hold on a guest. [`Hold::end`] must follow [`Hold::begin`], even a failed one.
 pub(in crate::hypervisor::qemu) struct Hold<'a> {
@@ -82,13 +90,19 @@ impl<'a> Hold<'a> {
         if freezes {
             File::create(&files.frozen)?;
         }
+        let flush = flush_time(self.guest.spec().map_or(0, |spec| spec.be.memory_mib()));
         if freezes || request.pauses {
             self.begun = Some(Instant::now());
-            guard::spawn(guests, self.guest)
+            guard::spawn(guests, self.guest, flush)
                 .map_err(|error| format!("cannot start the thaw guard: {error}"))?;
         }
         if freezes {
-            match self.guest.agent.freeze(FREEZE_LIMIT).await {
+            let frozen = self.guest.agent.freeze(FREEZE_LIMIT + flush).await;
+            // The hold must count as late before the guard ends it.
+            self.begun = self.begun.map(|begun| begun + flush.min(begun.elapsed()).saturating_sub(GUARD_LAG));
+            let _or_the_guard_waits_longer =
+                File::options().write(true).open(&files.frozen).and_then(|marker| marker.set_len(1));
+            match frozen {
                 Ok(count) => self.frozen = count,
                 // An agent that fails thaws what it has frozen.
                 Err(error @ AgentError::Refused) => remove_file(&files.frozen).map(|()| self.warn(error))?,
