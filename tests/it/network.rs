@@ -142,6 +142,10 @@ fn routed_guests_reach_each_other_and_leave_no_route_or_rule() {
     assert!(!now.contains("lookup 9"), "{now}");
     assert_eq!(on_node(&cluster, "cd /proc/sys/net/ipv6/conf/tap3; cat proxy_ndp forwarding"), "1\n1\n");
 
+    let gateway_mac =
+        |tap: &str| on_node(&cluster, &format!("ip -oneline link show {tap} | grep -o 'ether [^ ]*'"));
+    let known_to_the_guest = gateway_mac("tap0");
+
     // The nodes share one network here, so a route that the target added early would replace the source's.
     cluster.faults(1, "[migration]\ndelay_ms = 2000\n");
     let migration = cluster.begin("instance migrate -f -n node2 web1");
@@ -150,6 +154,7 @@ fn routed_guests_reach_each_other_and_leave_no_route_or_rule() {
     cluster.faults(1, "");
     migration.finish().exits(0);
     assert!(routing().contains("10.9.8.1 dev tap4"));
+    assert_eq!(gateway_mac("tap4"), known_to_the_guest);
     guests_reach_each_other(&cluster);
 
     cluster.ok("instance shutdown --timeout 0 web1 web2");

@@ -78,7 +78,7 @@ pub(crate) async fn connect(
         Vhost::IfAvailable => tap::open_vhost(queues).unwrap_or_default(),
         Vhost::Required => tap::open_vhost(queues).map_err(Cause::Vhost).map_err(failed)?,
     };
-    let (device, queues) = Device::create(queues).map_err(Cause::Create).map_err(failed)?;
+    let (device, queues) = Device::create(queues, nic.mac).map_err(Cause::Create).map_err(failed)?;
     attach(guest, index, nic, &device, routing).await.map_err(failed)?;
     Ok(Tap { name: device.name().to_owned(), queues, vhost })
 }

@@ -6,7 +6,10 @@ use std::{
     os::fd::{AsFd, AsRawFd, OwnedFd},
 };
 
-use muster_core::spec::{Layout, NicSpec};
+use muster_core::{
+    devices::Mac,
+    spec::{Layout, NicSpec},
+};
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 
 const TUN: &str = "/dev/net/tun";
@@ -94,6 +97,14 @@ pub(super) fn open_vhost(queues: u32) -> io::Result<Vec<OwnedFd>> {
     (0..queues.max(1)).map(|_| open(VHOST_NET)).collect()
 }
 
+/// Returns the MAC address of a NIC's tap device. A routed guest knows it as its gateway's, so it is the same on every node.
+/// It is high, because a bridge adopts the lowest address of its ports.
+fn tap_address(nic: Mac) -> [u8; 6] {
+    let mut address = nic.0;
+    address[0] = if address[0] == 0xfe { 0xfa } else { 0xfe };
+    address
+}
+
 /// A handle for configuring a tap device. It does not keep the device alive.
 #[derive(Debug, Clone)]
 pub(super) struct Device {
@@ -104,7 +115,7 @@ pub(super) struct Device {
 
 impl Device {
     /// Creates a device that is down, and returns it with the descriptors of its queues.
-    pub(super) fn create(queues: u32) -> io::Result<(Self, Vec<OwnedFd>)> {
+    pub(super) fn create(queues: u32, nic: Mac) -> io::Result<(Self, Vec<OwnedFd>)> {
         let multiqueue = if queues > 1 { libc::IFF_MULTI_QUEUE } else { 0 };
         // The kernel fills in the number, so the requests after the first attach to the same device.
         let mut request = Request::about("tap%d")?;
@@ -116,10 +127,9 @@ impl Device {
             descriptors.push(queue);
         }
         let name = request.name();
-        // A bridge adopts the lowest MAC address of its ports, and must not change it with each guest. The address
-        // follows two bytes of its family.
+        // The address follows two bytes of its family.
         let mut address = query(&name, libc::SIOCGIFHWADDR)?.value;
-        address[2] = 0xfe;
+        address[2..8].copy_from_slice(&tap_address(nic));
         control(&name, libc::SIOCSIFHWADDR, address)?;
         let index = query(&name, libc::SIOCGIFINDEX)?.value;
         Ok((Device { name, index }, descriptors))
