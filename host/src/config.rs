@@ -69,6 +69,7 @@ struct Written {
     extstorage_dirs: Option<Vec<String>>,
     export_dir: Option<String>,
     tap_script: Option<String>,
+    replica_timeout_s: Option<NonZeroU32>,
     host_root: Option<String>,
     guest_uids: Option<String>,
     log: Option<String>,
@@ -141,6 +142,8 @@ pub struct Config {
     pub export_dir: PathBuf,
     /// The site's script that sets up tap devices, if it is executable.
     pub tap_script: PathBuf,
+    /// How long a replica may complete no write before it is disconnected, if not for the default time.
+    pub replica_timeout_s: Option<NonZeroU32>,
     /// The host's root directory as the daemon sees it; another one than `/` in a container. Facts are read below it.
     pub host_root: PathBuf,
     /// As which users guests run, by number; where nothing is said the node daemon chooses.
@@ -206,6 +209,7 @@ impl Config {
             extstorage_dirs: search_path("extstorage_dirs", &written.extstorage_dirs, "extstorage")?,
             export_dir: directory("export_dir", &written.export_dir, "/srv/muster/export")?,
             tap_script: directory("tap_script", &written.tap_script, "/etc/ganeti/kvm-vif-bridge")?,
+            replica_timeout_s: written.replica_timeout_s,
             host_root: directory("host_root", &written.host_root, "/")?,
             guest_uids: guest_uids
                 .map(|text| check.value("guest_uids", text, parse_uids(text)))

@@ -64,6 +64,7 @@ impl Config {
             os_dir: node(Applied),
             os_search_path: node(Applied),
             tap_script: node(Applied),
+            replica_timeout_s: node(Applied),
             hooks_dir: node(NeedsRestart),
             storage_dir: node(NeedsRestart),
             shared_storage_dir: node(NeedsRestart),

@@ -3,16 +3,18 @@
 //! Every call may arrive twice and is executed again after a crash in the middle of it, so each must reach the same
 //! state from whatever a failed attempt left (the traits in `hypervisor` and `storage` describe how).
 
+mod migration;
+
 use std::{error::Error, sync::Arc, time::Duration};
 
 use muster_core::{
-    calls::{MigrationCall, MirrorCall, NodeCall, OsContext, Output},
+    calls::{MirrorCall, NodeCall, OsContext, Output},
     devices::PoolName,
     model::backup::manifest,
     spec::{DiskSpec, GuestSpec},
     storage::VolumeRef,
 };
-use muster_host::error_chain;
+use muster_host::{error_chain, wall_clock_ms};
 use muster_proto::v1;
 use tokio::runtime::Handle;
 use tonic::Status;
@@ -22,9 +24,7 @@ use crate::{
     backup,
     cancel::Cancel,
     ganeti,
-    hypervisor::{
-        Destination, HypervisorError, HypervisorKind, LiveMigration, MirrorTarget, Mirrors, StartRequest,
-    },
+    hypervisor::{HypervisorKind, MirrorTarget, Mirrors, StartRequest},
     network::add_deferred_routes,
     node::Node,
     os::OsError,
@@ -137,7 +137,7 @@ fn dispatch(
         NodeCall::Backup(call) => backup::calls::perform(call, on, job, task).map_err(|it| error_chain(&it)),
         NodeCall::Ganeti(call) => ganeti::perform(call, on, task).map(warned).map_err(|it| error_chain(&*it)),
         NodeCall::Mirror(call) => mirror(on, call, tell, cancel),
-        NodeCall::Migration(call) => migrate(on, call, tell, cancel),
+        NodeCall::Migration(call) => migration::perform(call, on, task),
     }
 }
 
@@ -220,52 +220,6 @@ fn mirror(on: &Node, call: &MirrorCall, tell: ProgressFn<'_>, cancel: &Cancel) -
     }
 }
 
-fn migrate(on: &Node, call: &MigrationCall, tell: ProgressFn<'_>, cancel: &Cancel) -> Result<Output, String> {
-    match call {
-        MigrationCall::Machine { instance, .. } => {
-            let (guests, _) = on.hypervisors.states();
-            let found = guests.into_iter().find(|guest| guest.instance == *instance && guest.is_up());
-            let found = found.ok_or_else(|| error_chain(&HypervisorError::NotRunning(*instance)))?;
-            // Without a specification the record was lost, and the master falls back to the configuration.
-            let running = found.spec.map(|spec| Box::new(GuestSpec::clone(&spec)));
-            Ok(Output { running, ..Output::default() })
-        }
-        MigrationCall::Receive { guest, ignore_cpu_mismatch, peer, listen } => {
-            // Its kernel has booted already, and arrives with the guest's memory.
-            let boot = on.oses.boot(guest, true).map_err(|error| error_chain(&error))?;
-            let request = StartRequest { guest: GuestSpec::clone(guest), boot, paused: true };
-            let moves =
-                on.hypervisors.of_kind(guest.hypervisor).moves().map_err(|error| error_chain(&error))?;
-            let port = moves.receive(&request, peer.as_str(), *listen, *ignore_cpu_mismatch, cancel);
-            let port = port.map_err(|error| explain_share(on, pools(&guest.disks), error_chain(&error)))?;
-            done(volume_calls::record_clients(on, guest.uuid, guest.disks.iter().map(|disk| &disk.volume)))?;
-            let ports = [(guest.uuid, port)].into();
-            Ok(Output { ports, ..Output::default() })
-        }
-        MigrationCall::Send { instance, peer, address, port, sees_disks, shared, limits, .. } => {
-            let port =
-                port.ok_or_else(|| format!("{peer} did not report the port for the incoming migration"))?;
-            let to = Destination {
-                peer: peer.to_string(),
-                address: *address,
-                port,
-                sees_disks: *sees_disks,
-                shared: shared.clone(),
-            };
-            done(moves(on, *instance)?.send(*instance, &to, *limits, tell, cancel))
-        }
-        // A guest that is not known any more, or never was sent, is fine.
-        MigrationCall::Finish { instance, .. } => match moves(on, *instance) {
-            Ok(moves) => done(moves.finish(*instance, cancel)),
-            Err(_) => Ok(Output::default()),
-        },
-        MigrationCall::Cancel { instance, .. } => match moves(on, *instance) {
-            Ok(moves) => done(moves.cancel(*instance, cancel)),
-            Err(_) => Ok(Output::default()),
-        },
-    }
-}
-
 fn remove(on: &Node, volume: &VolumeRef) -> Result<Output, String> {
     // Unlinking a file does not disturb its user, but taking away a device does.
     if volume.info.is_some() && on.hypervisors.has_open(volume.name) == Some(true) {
@@ -332,7 +286,9 @@ fn resume(on: &Node, instance: Uuid, cancel: &Cancel) -> Result<Output, String> 
     // Replicas that are being mirrored by now stay in sync.
     mark_copies_stale(on, instance)?;
     let hypervisor = on.hypervisors.of_guest(instance);
+    let arrived_at_ms = hypervisor.moves().ok().and_then(|moves| moves.arrived_at_ms(instance));
     hypervisor.resume(instance, cancel).map_err(|error| error_chain(&error))?;
+    let paused_ms = arrived_at_ms.and_then(|since| wall_clock_ms().checked_sub(since));
     let guests = match hypervisor.kind() {
         HypervisorKind::Fake => Vec::new(),
         HypervisorKind::Qemu => hypervisor.states().unwrap_or_default(),
@@ -341,7 +297,11 @@ fn resume(on: &Node, instance: Uuid, cancel: &Cancel) -> Result<Output, String> 
     // These are only warnings: the guest runs here now, and the migration cannot be undone.
     let failures =
         spec.map(|spec| Handle::current().block_on(add_deferred_routes(&spec))).unwrap_or_default();
-    Ok(Output { warnings: failures.iter().map(|error| error_chain(error)).collect(), ..Output::default() })
+    Ok(Output {
+        warnings: failures.iter().map(|error| error_chain(error)).collect(),
+        paused_ms,
+        ..Output::default()
+    })
 }
 
 /// A guest's disks are about to be written to: they are not the same as their copies any more.
@@ -356,11 +316,6 @@ fn may_resume(on: &Node, instance: Uuid) -> Result<(), String> {
 
 fn mirroring(on: &Node) -> Result<&dyn Mirrors, String> {
     on.hypervisors.mirrors().map_err(|error| error_chain(&error))
-}
-
-/// What moves a guest that is here.
-fn moves(on: &Node, instance: Uuid) -> Result<&dyn LiveMigration, String> {
-    on.hypervisors.of_guest(instance).moves().map_err(|error| error_chain(&error))
 }
 
 /// Prepares for an installer's writes to the disks of a guest, which must be down.

@@ -1,6 +1,9 @@
 //! The backends with which a node runs guests: hypervisors, disks, exports and OS definitions.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    path::PathBuf,
+    sync::{Arc, Mutex},
+};
 
 use muster_host::{Config, ganeti::GanetiHost};
 use muster_node::{CallError, CallRegistry};
@@ -14,7 +17,7 @@ use crate::{
     faults::Faults,
     guest_users::{GuestUserError, GuestUsers},
     host_shutdown::{GuestCalls, StoppingMarker},
-    hypervisor::{HypervisorError, HypervisorPaths, Hypervisors},
+    hypervisor::{HypervisorError, HypervisorPaths, Hypervisors, configure_replica_timeout},
     images::{ImageStore, Sandbox},
     job_locks::JobLocks,
     labels::Labels,
@@ -76,6 +79,8 @@ pub(crate) struct Node {
     pub(crate) transfers: Arc<Transfers>,
     /// Who sits at guests' consoles.
     pub(crate) consoles: Arc<ConsoleSessions>,
+    /// The value of `NodeState.cpu`.
+    pub(crate) cpu: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Node {
@@ -86,6 +91,7 @@ impl Node {
     pub(crate) async fn open(config: &Config, changes: watch::Sender<()>) -> Result<Self, NodeError> {
         let folder = config.node_dir();
         configure_site_script(&config.tap_script);
+        configure_replica_timeout(config.replica_timeout_s);
         let users = GuestUsers::open(config)?;
         let disks = DiskStores::open(config)?;
         // Guests change by themselves.
@@ -122,6 +128,7 @@ impl Node {
             guest_calls: GuestCalls::new(StoppingMarker::new(&config.run_dir)),
             transfers: Arc::default(),
             consoles: Arc::default(),
+            cpu: Arc::default(),
             calls: CallRegistry::<NodeProgress, NodeAnswer>::open(&folder.join("calls/node")).await?,
         })
     }

@@ -4,10 +4,10 @@ use std::{future::ready, sync::Arc};
 
 use futures::future::BoxFuture;
 use muster_core::{devices::PoolName, disk_template::DiskTemplate};
-use muster_host::{error_chain, tasks::Task};
+use muster_host::{error_chain, lock, tasks::Task};
 use muster_node::{Agent, JobCalls, NodePart, PartError, PartOpener};
 use muster_proto::{
-    convert::encode_spec,
+    convert::{encode_spec, host::encode_cpu},
     v1::{
         self, host_shutdown_service_server::HostShutdownServiceServer,
         node_image_service_server::NodeImageServiceServer, node_service_server::NodeServiceServer,
@@ -17,7 +17,9 @@ use tonic::service::Routes;
 use uuid::Uuid;
 
 use crate::{
-    hypervisor::{HypervisorError, IoError, MirrorReport, RunState},
+    hypervisor::{
+        HypervisorError, IoError, MirrorReport, RunState, configure_replica_timeout, watch_host_cpu,
+    },
     images::{self, ImageGrpc},
     network::configure_site_script,
     node::Node,
@@ -36,8 +38,13 @@ const UNKNOWN_FILES_MAX: usize = 1000;
 pub const GUESTS: PartOpener = PartOpener {
     runs_guests: true,
     open: |_, config, changes| {
-        Box::pin(async {
-            let node = Arc::new(Node::open(config, changes).await?);
+        Box::pin(async move {
+            let node = Arc::new(Node::open(config, changes.clone()).await?);
+            let cpu = Arc::clone(&node.cpu);
+            Task::optional("host-cpu").spawn(watch_host_cpu(move |found| {
+                *lock(&cpu) = encode_cpu(found);
+                changes.send_replace(());
+            }));
             if let Some(heartbeats) = &node.heartbeats {
                 let node = Arc::downgrade(&node);
                 heartbeats.write(&config.name, move || Some(node.upgrade()?.runs_shared_disks()))?;
@@ -79,6 +86,7 @@ impl Node {
                 stats: guest.stats.map(Into::into),
                 disk_io: guest.disk_io.unwrap_or_default(),
                 frozen,
+                crash_cause: guest.crash_cause.unwrap_or_default(),
             });
         }
         // After the mirrors: one that is reported as ready has its guard by now.
@@ -148,6 +156,7 @@ impl From<MirrorReport> for v1::MirrorState {
 impl NodePart for Node {
     fn reload(&self, config: &muster_host::Config) {
         configure_site_script(&config.tap_script);
+        configure_replica_timeout(config.replica_timeout_s);
         self.oses.definitions.set_folders(config);
     }
 
@@ -156,6 +165,7 @@ impl NodePart for Node {
             .into_iter()
             .chain(self.disks.has_shared_dir().then_some(DiskTemplate::SharedFile));
         state.disk_templates.extend(kept.map(|template| template.as_str().to_owned()));
+        state.cpu.clone_from(&lock(&self.cpu));
         let mut problems = Vec::new();
         problems.extend(self.report_guests(state).iter().map(|error| error_chain(error)));
         // After the guests: a report that shows one as shut down for its host must not invite its restart.

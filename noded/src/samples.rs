@@ -32,6 +32,7 @@ pub(crate) fn guest(os: &str) -> GuestSpec {
         nics: Vec::new(),
         tags: Tags::default(),
         path_roots: Vec::new(),
+        vm_generation_id: None,
         layout: None,
         machine: None,
         cloud_init: Default::default(),

@@ -2240,6 +2240,29 @@ pub struct HostFacts {
     #[prost(string, repeated, tag = "14")]
     pub missing_programs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+/// The CPUs that a node can give to guests. Features have QEMU's names.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HostCpu {
+    /// kvm or tcg.
+    #[prost(string, tag = "1")]
+    pub accel: ::prost::alloc::string::String,
+    /// Those of the model host.
+    #[prost(string, repeated, tag = "2")]
+    pub features: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Without deprecated models, and those of which the node lacks many features.
+    #[prost(message, repeated, tag = "3")]
+    pub models: ::prost::alloc::vec::Vec<CpuModel>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CpuModel {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub feature_count: u32,
+    /// Its features that the node lacks.
+    #[prost(string, repeated, tag = "3")]
+    pub unavailable: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HostDisk {
     #[prost(string, tag = "1")]
@@ -2874,6 +2897,9 @@ pub struct GuestState {
     /// Its node has stopped its process, because it has neither a replica's answer nor a degrade permit.
     #[prost(bool, tag = "12")]
     pub frozen: bool,
+    /// The reason why QEMU could not continue a crashed guest, if it is known.
+    #[prost(string, tag = "13")]
+    pub crash_cause: ::prost::alloc::string::String,
 }
 /// The I/O error for which QEMU has paused a guest.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3059,6 +3085,9 @@ pub struct NodeState {
     /// The node daemon's background tasks; empty before release 0.3.0.
     #[prost(message, repeated, tag = "37")]
     pub tasks: ::prost::alloc::vec::Vec<TaskState>,
+    /// An encoded HostCpu, which the master decodes only when it changes; empty until the node has asked its QEMU.
+    #[prost(bytes = "vec", tag = "38")]
+    pub cpu: ::prost::alloc::vec::Vec<u8>,
 }
 /// A background task of a daemon.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7171,6 +7200,9 @@ pub struct GroupInfo {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// The best cpu_type that is the same on all of its online nodes; unset unless each has reported its CPU.
+    #[prost(string, optional, tag = "9")]
+    pub common_cpu: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A network on a group's nodes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10652,7 +10684,7 @@ pub struct InstanceMigrate {
     /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
     #[prost(string, optional, tag = "2")]
     pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// Migrates a guest with cpu_type=host between different CPU models.
+    /// Migrates a guest to a node that lacks some of its CPU features.
     #[prost(bool, tag = "3")]
     pub ignore_cpu_mismatch: bool,
     /// Fails over an instance that cannot be migrated.
@@ -14300,6 +14332,9 @@ pub struct Guest {
     /// Unset until a node has started the guest.
     #[prost(message, optional, tag = "32")]
     pub layout: ::core::option::Option<GuestLayout>,
+    /// A UUID; set with the hypervisor parameter vmgenid.
+    #[prost(string, optional, tag = "33")]
+    pub vm_generation_id: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The numbers that a guest's devices keep while it runs.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -14324,6 +14359,9 @@ pub struct GuestPlacement {
     /// Whether a NIC uses vhost-net.
     #[prost(bool, tag = "4")]
     pub vhost: bool,
+    /// The MTU that a NIC announces to the guest. Since protocol 4.
+    #[prost(uint32, optional, tag = "5")]
+    pub mtu: ::core::option::Option<u32>,
 }
 /// The input of a guest's cloud-init seed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14800,12 +14838,53 @@ pub mod migration_call {
     }
 }
 /// What was the guest started with? The output has it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MigrateMachine {
     #[prost(string, tag = "1")]
     pub instance_uuid: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub standby: ::core::option::Option<MigrateStandby>,
+}
+/// The source's volumes that become replicas. Their servers start now, and accept no write until CopiesServe.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MigrateStandby {
+    #[prost(message, repeated, tag = "1")]
+    pub copies: ::prost::alloc::vec::Vec<ServedCopy>,
+    #[prost(string, repeated, tag = "2")]
+    pub write_back_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "3")]
+    pub peer: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub listen_ip: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "5")]
+    pub guard: ::core::option::Option<WriteGuard>,
+}
+/// The source's information for the target. Since protocol 4.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MigrateOffer {
+    /// The features of the guest's CPU, by QEMU's names.
+    #[prost(string, repeated, tag = "1")]
+    pub cpu_features: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Its QEMU can send over several connections.
+    #[prost(bool, tag = "2")]
+    pub multifd: bool,
+    /// The servers on standby, and their ports by the replica's UUID.
+    #[prost(string, optional, tag = "3")]
+    pub standby_ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "4")]
+    pub standby_ports: ::prost::alloc::vec::Vec<StandbyPort>,
+    /// Their mirrors will have a write guard.
+    #[prost(bool, tag = "5")]
+    pub guarded: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyPort {
+    #[prost(string, tag = "1")]
+    pub copy_uuid: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub port: u32,
 }
 /// A guest that waits for the state of another; the output has its port. Once it has the state it is paused.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -14817,9 +14896,11 @@ pub struct MigrateReceive {
     pub peer: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub listen_ip: ::prost::alloc::string::String,
-    /// Accepts a guest that mirrors a host CPU of another model.
+    /// Accepts a guest that has CPU features which this node lacks.
     #[prost(bool, tag = "4")]
     pub ignore_cpu_mismatch: bool,
+    #[prost(message, optional, tag = "5")]
+    pub offer: ::core::option::Option<MigrateOffer>,
 }
 /// Sends a guest's state, all but the last; the guest is then paused and its mirrors have ended.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14847,6 +14928,9 @@ pub struct MigrateSend {
     /// The volumes that the peer sees, if it does not see all.
     #[prost(string, repeated, tag = "9")]
     pub shared_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The peer awaits the guest on several connections.
+    #[prost(bool, tag = "10")]
+    pub multifd: bool,
 }
 /// Sends the last of the state; the guest is not here any more.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14955,6 +15039,15 @@ pub struct Output {
     /// The space that a published generation takes.
     #[prost(uint64, optional, tag = "12")]
     pub stored_bytes: ::core::option::Option<u64>,
+    /// MigrateMachine.
+    #[prost(message, optional, tag = "13")]
+    pub migration_offer: ::core::option::Option<MigrateOffer>,
+    /// MigrateReceive: the guest is awaited on several connections.
+    #[prost(bool, tag = "14")]
+    pub multifd: bool,
+    /// MigrateFinish, GuestResume: this node's part of a migration's pause.
+    #[prost(uint64, optional, tag = "15")]
+    pub paused_ms: ::core::option::Option<u64>,
 }
 /// What a guest was started with.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17869,6 +17962,9 @@ pub struct InstanceInfo {
     /// During a move from Ganeti, for an imported instance: `open`, or `closed: REASON`.
     #[prost(string, optional, tag = "67")]
     pub ganeti_way_back: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in GuestState.
+    #[prost(string, tag = "68")]
+    pub crash_cause: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloudInitInfo {

@@ -166,6 +166,23 @@ fn routed_guests_reach_each_other_and_leave_no_route_or_rule() {
 }
 
 #[test]
+fn a_guest_learns_the_mtu_of_its_bridge_and_keeps_it_in_a_migration() {
+    if !may_make_networks() {
+        return not_run("a bridge's MTU: this needs root, `ip`, network namespaces and /dev/net/tun");
+    }
+    let cluster = isolated_cluster(2, &format!("{BRIDGE}; ip link set br0 mtu 1400"));
+    cluster.ok("instance add -t diskless -n node1 -m 96M -o tiny --net 0:link=br0 web1");
+    booted(&cluster, 1, "web1", 1);
+    cluster.ok("instance modify --hotplug --net add:link=br0 web1");
+    let mtus =
+        "until [ -e /sys/class/net/eth1 ]; do sleep 1; done; echo MTU $(cat /sys/class/net/eth?/mtu)\n";
+    ask(&cluster, "web1", mtus, "MTU 1400 1400");
+    on_node(&cluster, "ip link set br0 mtu 1300");
+    cluster.ok("instance migrate -f -n node2 web1").says(&["NIC 1 has the MTU 1400, but br0 has 1300"]);
+    ask(&cluster, "web1", mtus, "MTU 1400 1400");
+}
+
+#[test]
 fn vlans_and_vhost_net_say_what_the_node_lacks() {
     if !may_make_networks() {
         return not_run("VLANs: this needs root, `ip`, network namespaces and /dev/net/tun");

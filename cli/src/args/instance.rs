@@ -239,7 +239,7 @@ pub(crate) enum RelocateVerb {
         /// Do not ask for confirmation
         #[arg(short, long)]
         force: bool,
-        /// Migrate a guest with cpu_type=host between different CPU models, which may crash it
+        /// Migrate a guest to a node that lacks some of its CPU features, which may crash it
         #[arg(long)]
         ignore_cpu_mismatch: bool,
         /// Fail over if the instance cannot be migrated, for example because it is down

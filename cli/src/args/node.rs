@@ -91,7 +91,7 @@ pub(crate) enum NodeOperation {
         /// Also move instances with unmirrored local disks, by copying those
         #[arg(long)]
         copy_disks: bool,
-        /// Migrate a guest with cpu_type=host between different CPU models, which may crash it
+        /// Migrate a guest to a node that lacks some of its CPU features, which may crash it
         #[arg(long)]
         ignore_cpu_mismatch: bool,
         #[command(flatten)]

@@ -27,7 +27,7 @@ pub(crate) const GANETI_DEFAULT: &[&str] = &["name", "node_cnt", "pinst_cnt", "a
 const NO_DISK_PARAMETERS: &str = "Not available: groups have no disk parameters";
 
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str = "network_list";
+pub(crate) const OWN: &str = "network_list common_cpu";
 
 /// All fields of a group.
 pub(crate) const FIELDS: &[Field<GroupRow>] = &[
@@ -47,6 +47,10 @@ pub(crate) const FIELDS: &[Field<GroupRow>] = &[
         Value::List(group.networks.iter().map(|connection| connection.network.clone()).collect())
     })
     .about(Kind::Other, "Names of the connected networks"),
+    field("common_cpu", "CommonCPU", |group: &GroupRow| {
+        Value::optional(group.common_cpu.as_deref(), Value::text)
+    })
+    .about(Kind::Text, "Best cpu_type that is the same on all its online nodes"),
     field("tags", "Tags", |group: &GroupRow| Value::List(group.tags.clone()))
         .about(Kind::Other, "Tags of the group"),
     field("uuid", "UUID", |group: &GroupRow| Value::text(&group.uuid)).about(Kind::Text, "UUID of the group"),

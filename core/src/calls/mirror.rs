@@ -1,4 +1,4 @@
-//! Node calls for disk mirroring and live migration.
+//! Node calls for disk mirroring.
 
 use std::net::IpAddr;
 
@@ -8,7 +8,6 @@ use uuid::Uuid;
 use super::{Description, GuestEffect};
 use crate::{
     names::{InstanceName, NodeName},
-    spec::GuestSpec,
     storage::VolumeRef,
 };
 
@@ -182,90 +181,6 @@ impl MirrorCall {
                     .about(copies.first().copied())
             }
         }
-    }
-}
-
-/// The limits of a live migration. A bandwidth of 0 is unlimited, and a downtime of 0 is QEMU's default.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MigrationLimits {
-    pub bandwidth_mib_s: u32,
-    pub downtime_ms: u32,
-}
-
-/// A call about live migration.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", tag = "migration")]
-pub enum MigrationCall {
-    /// Queries the specification of a running guest, into [`super::Output::running`].
-    Machine { instance: Uuid, name: InstanceName },
-    /// Makes a guest that waits for the state of another; the output has its port. Once it has the state it is paused.
-    Receive {
-        /// Replaced by the output of [`MigrationCall::Machine`]: see [`GuestSpec::continue_from`].
-        guest: Box<GuestSpec>,
-        /// Accepts a guest that mirrors a host CPU of another model.
-        #[serde(default)]
-        ignore_cpu_mismatch: bool,
-        /// The only node that may send it.
-        peer: NodeName,
-        /// The receiving node's address.
-        listen: IpAddr,
-    },
-    /// Sends a guest's state, all but the last; the guest is then paused and its mirrors have ended.
-    Send {
-        instance: Uuid,
-        name: InstanceName,
-        /// The node that receives it.
-        peer: NodeName,
-        address: IpAddr,
-        /// Where it is awaited: filled in from the output of [`MigrationCall::Receive`].
-        port: Option<u16>,
-        /// That node sees the same disks; else each must have a mirror there that is in sync.
-        sees_disks: bool,
-        /// The volumes that it sees, if it does not see all.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        shared: Vec<Uuid>,
-        #[serde(default)]
-        limits: MigrationLimits,
-    },
-    /// Sends the last of the state; the guest is not here any more.
-    Finish { instance: Uuid, name: InstanceName },
-    /// The guest goes on here.
-    Cancel { instance: Uuid, name: InstanceName },
-}
-
-impl MigrationCall {
-    pub(super) fn describe(&self) -> Description<'_> {
-        const FEATURE: &str = "live migration under this master";
-        match self {
-            MigrationCall::Machine { instance, name } => {
-                Description::new(format!("query the running parameters of {name}"))
-                    .about(*instance)
-                    .needs(3, FEATURE)
-            }
-            MigrationCall::Receive { guest, peer, .. } => {
-                Description::new(format!("prepare to receive {} from {peer}", guest.name))
-                    .about_spec(guest)
-                    .affects(guest.uuid, GuestEffect::Start)
-                    .needs(3, FEATURE)
-            }
-            MigrationCall::Send { instance, name, peer, .. } => {
-                Description { pauses: true, ..Description::new(format!("send {name} to {peer}")) }
-                    .affects(*instance, GuestEffect::Change)
-                    .needs(3, FEATURE)
-            }
-            // These need no feature: a migration that an older master began must be able to end.
-            MigrationCall::Finish { instance, name } => {
-                Description::new(format!("finish sending {name}")).affects(*instance, GuestEffect::Stop)
-            }
-            MigrationCall::Cancel { instance, name } => {
-                Description::new(format!("cancel the migration of {name}"))
-                    .affects(*instance, GuestEffect::Change)
-            }
-        }
-    }
-
-    pub fn instance(&self) -> Uuid {
-        self.describe().object.expect("every migration call is about a guest")
     }
 }
 

@@ -35,6 +35,7 @@ mod description;
 mod ganeti;
 mod host;
 mod hotplug;
+mod migration;
 mod mirror;
 mod node;
 mod os;
@@ -45,9 +46,8 @@ pub use description::{Description, Feature, GuestEffect};
 pub use ganeti::{GanetiCall, GanetiRecord, GanetiVolume};
 pub use host::HostCall;
 pub use hotplug::HotplugChange;
-pub use mirror::{
-    Guard, MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync,
-};
+pub use migration::{MigrationCall, MigrationLimits, MigrationOffer, Standby};
+pub use mirror::{Guard, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync};
 pub use node::NodeCall;
 pub use os::{DumpName, Dumps, OsContext};
 pub use volume::{DiskMove, VolumeCall, disk_path_key};
@@ -218,6 +218,14 @@ pub struct Output {
     /// The specification of a running guest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<Box<GuestSpec>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration_offer: Option<Box<MigrationOffer>>,
+    /// Whether a guest is awaited on several connections.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub multifd: bool,
+    /// This node's part of a migration's pause: the source's until the guest has left, and the target's from then on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_ms: Option<u64>,
     /// The snapshot or export for which the guest's file systems were frozen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub frozen_for: Option<Uuid>,

@@ -310,11 +310,14 @@ impl NodeCall {
                     *sync = Sync::Same;
                 }
             }
-            NodeCall::Migration(MigrationCall::Send { instance, port: at, .. }) => *at = port(instance),
+            NodeCall::Migration(MigrationCall::Send { instance, port: at, multifd, .. }) => {
+                (*at, *multifd) = (port(instance), outputs.iter().any(|output| output.multifd));
+            }
             NodeCall::Backup(BackupCall::Capture { since, .. }) => {
                 *since = since.filter(|_| outputs.iter().any(|output| output.continues_chain));
             }
-            NodeCall::Migration(MigrationCall::Receive { guest, .. }) => {
+            NodeCall::Migration(MigrationCall::Receive { guest, offer, .. }) => {
+                *offer = outputs.iter().rev().find_map(|output| output.migration_offer.as_deref()).cloned();
                 let mut running = outputs.iter().rev().filter_map(|output| output.running.as_deref());
                 if let Some(running) = running.find(|running| running.uuid == guest.uuid) {
                     guest.continue_from(running);

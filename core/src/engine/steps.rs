@@ -128,6 +128,13 @@ impl Engine {
                 for warning in &output.warnings {
                     job.log(now.wall_ms, Level::Warning, LogEntry::Text(warning.clone()));
                 }
+                if let Some(ms) = pause_ms(job.work().1, &output) {
+                    job.log(
+                        now.wall_ms,
+                        Level::Info,
+                        LogEntry::Text(format!("the guest was paused for {ms} ms")),
+                    );
+                }
                 return self.step_done(id, output, now);
             }
             CallAnswer::Failed(why) => self.named(id, &why) + &self.remedy(&call, &why).unwrap_or_default(),
@@ -386,6 +393,12 @@ impl Engine {
             }
         }
     }
+}
+
+/// Returns the length of a migration's pause, once both nodes have measured their parts.
+fn pause_ms(stage: &Stage, last: &calls::Output) -> Option<u64> {
+    let Stage::Step { outputs, .. } = stage else { return None };
+    Some(last.paused_ms?.saturating_add(outputs.iter().find_map(|output| output.paused_ms)?))
 }
 
 /// What the edits make of an instance.

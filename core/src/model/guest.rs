@@ -1,5 +1,7 @@
 //! Builds the specification of a guest, and the context of its OS definition, from the configuration.
 
+use uuid::Uuid;
+
 use super::{Cluster, Disk, Instance, Nic};
 use crate::{
     calls::OsContext,
@@ -106,14 +108,25 @@ impl GuestSpec {
             nics: instance.nics.iter().filter_map(|nic| NicSpec::of(cluster, instance, nic)).collect(),
             tags: instance.tags.clone(),
             path_roots: Vec::new(),
+            vm_generation_id: None,
             machine: None,
             layout: None,
         };
+        spec.vm_generation_id = spec.hv.vmgenid.then(|| vm_generation_id(instance));
         if !cluster.allowed.directories.is_empty() && !spec.paths().is_empty() {
             spec.path_roots = cluster.allowed.directories.iter().cloned().collect();
         }
         spec
     }
+}
+
+/// Returns an ID that changes when the first disk gets new volumes, as in a rollback or an import, but not when its copies
+/// swap roles.
+fn vm_generation_id(instance: &Instance) -> Uuid {
+    let first = instance.disks.iter().find(|disk| disk.slot != Slot::Firmware);
+    first.map_or(instance.uuid, |disk| {
+        disk.mirrors.iter().map(|it| it.volume.name).fold(disk.volume.name, Uuid::min)
+    })
 }
 
 impl OsContext {

@@ -87,6 +87,8 @@ params! {
     virtio_net_queues: Count<1, 16> = "1", AtStart;
     /// Starts the real-time clock at the node's local time instead of UTC, as Windows expects.
     use_localtime: bool = "False", AtStart;
+    /// Gives the guest a VM generation ID, by which Windows notices a rollback or a restore. Ganeti does not have this parameter.
+    vmgenid: bool = "False", AtStart;
     /// Effect of a reboot from within the guest. `exit` leaves it shut down.
     reboot_behavior: RebootBehavior = "reboot", AtStart;
     /// Bandwidth limit of a live migration in MiB/s; 0 for none.

@@ -29,4 +29,7 @@ pub struct Placement {
     pub unit: u8,
     /// Whether a NIC uses vhost-net, which offers the guest fewer features than QEMU does.
     pub vhost: bool,
+    /// The MTU that a NIC announces to the guest; `None` for Ethernet's default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mtu: Option<u16>,
 }

@@ -71,6 +71,9 @@ pub struct GuestSpec {
     /// The allowed directories, if `hv` has a path. The node checks that no symbolic link leads out of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub path_roots: Vec<FilePath>,
+    /// Set with the parameter `vmgenid`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vm_generation_id: Option<Uuid>,
     /// Set by the node that first starts the guest, and kept through migrations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<Machine>,

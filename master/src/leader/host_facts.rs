@@ -10,6 +10,7 @@ use std::{
 };
 
 use muster_core::{
+    cpu,
     disk_template::DiskTemplate,
     edit::ConfigPart,
     facts::{NodeFacts, facts_env},
@@ -75,6 +76,8 @@ struct State {
     hosts: SharedMap<NodeName, Arc<Host>>,
     /// The space in added pools. It is not in `hosts`, whose every change rebuilds the placement model.
     spaces: BTreeMap<NodeName, BTreeMap<PoolName, Option<v1::DiskSpace>>>,
+    /// The encoded form of each host's `cpu`.
+    cpus: BTreeMap<NodeName, Vec<u8>>,
     /// Nodes whose record is to be written.
     unwritten: BTreeSet<NodeName>,
     /// Of each node the newest change that nobody was told of.
@@ -85,12 +88,25 @@ impl State {
     fn keep(&mut self, name: NodeName, kept: StoredFacts) {
         let host = Host {
             pools: self.hosts.get(&name).map(|known| known.pools.clone()).unwrap_or_default(),
+            cpu: self.hosts.get(&name).and_then(|known| known.cpu.clone()),
             ..kept.host()
         };
         if self.hosts.get(&name).is_none_or(|known| **known != host) {
             self.hosts.insert(name.clone(), Arc::new(host));
         }
         self.kept.insert(name, kept);
+    }
+
+    /// Notes a node's CPU. A daemon that has just started reports none, which leaves the last one in place.
+    fn keep_cpu(&mut self, name: &NodeName, encoded: &[u8]) {
+        if !encoded.is_empty()
+            && self.cpus.get(name).is_none_or(|known| known != encoded)
+            && let Some(known) = self.hosts.get(name)
+        {
+            let host = Host { cpu: host::decode_cpu(encoded).map(Arc::new), ..Host::clone(known) };
+            self.hosts.insert(name.clone(), Arc::new(host));
+            self.cpus.insert(name.clone(), encoded.to_vec());
+        }
     }
 }
 
@@ -178,6 +194,18 @@ impl HostFactsStore {
 
     /// Takes in what a member said. Does not wait.
     pub fn told(&self, name: &NodeName, node: Uuid, said: &v1::NodeState, now_ms: u64) {
+        self.told_facts(name, node, said, now_ms);
+        self.state().keep_cpu(name, &said.cpu);
+    }
+
+    /// Returns the best `cpu_type` that is the same on a group's online nodes, if each has reported its CPU.
+    pub fn common_cpu(&self, cluster: &Cluster, group: Uuid) -> Option<String> {
+        let nodes = cluster.nodes_in(group).filter(|node| !node.offline && !node.hooks_only);
+        let cpus: Vec<_> = nodes.map(|node| self.host(&node.name)?.cpu.clone()).collect::<Option<_>>()?;
+        cpu::common_model(&Vec::from_iter(cpus.iter().map(Arc::as_ref)))
+    }
+
+    fn told_facts(&self, name: &NodeName, node: Uuid, said: &v1::NodeState, now_ms: u64) {
         let Some(host) = &said.host else { return };
         let mut state = self.state();
         let known = state.kept.get(name).filter(|known| known.node == node);
@@ -224,6 +252,7 @@ impl HostFactsStore {
             state.changes.remove(name);
             state.hosts.remove(name);
             state.spaces.remove(name);
+            state.cpus.remove(name);
             state.kept.remove(name).map(|_| keys::host_facts(name))
         };
         gone.filter_map(forget).collect()
@@ -333,6 +362,25 @@ mod tests {
         replaced.nodes.get_mut(&name()).unwrap().uuid = Uuid::from_u128(77);
         assert_eq!(other.load(&replaced, &records).unwrap(), [keys::host_facts(&name())]);
         assert_eq!(other.get(&name()), None);
+    }
+
+    #[test]
+    fn a_group_has_a_common_cpu_once_all_its_nodes_have_reported() {
+        let (cluster, keeper) = (examples::cluster(), HostFactsStore::default());
+        let group = cluster.nodes[&name()].group;
+        let report = |node: &muster_core::model::Node, collected_ms, cpu| {
+            keeper.told(&node.name, node.uuid, &v1::NodeState { cpu, ..said(collected_ms, 1, "debian") }, 1);
+        };
+        for node in cluster.nodes_in(group).filter(|node| !node.offline && !node.hooks_only) {
+            assert_eq!(keeper.common_cpu(&cluster, group), None);
+            let unavailable = (node.name == name()).then(|| "sha-ni".to_owned()).into_iter().collect();
+            let models = [("EPYC".to_owned(), cpu::CpuModel { feature_count: 70, unavailable })].into();
+            let accel = muster_core::params::Accel::Kvm;
+            report(node, 1, host::encode_cpu(cpu::HostCpu { accel, features: BTreeSet::new(), models }));
+            // Its daemon restarts.
+            report(node, 2, Vec::new());
+        }
+        assert_eq!(keeper.common_cpu(&cluster, group).unwrap(), "EPYC,-sha-ni");
     }
 
     #[test]

@@ -122,6 +122,7 @@ impl QueryService for Queries {
             fill_mirrors(&mut info, &cluster, instance, running.mirrors(instance));
             let guest = running.state(instance);
             fill_sync_bytes(&mut info, guest);
+            info.crash_cause = running.crash_cause(instance).unwrap_or_default();
             let age = self.term.handle.nodes.state(&instance.primary).map(|(_, age)| age);
             let guest = guest.and_then(|guest| Some((guest, decode_spec(&guest.spec)?)));
             info.running = guest.map(|(guest, spec)| v1::RunningGuest {
@@ -160,7 +161,12 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListGroupsRequest>,
     ) -> Result<Response<v1::ListGroupsResponse>, Status> {
-        let groups = groups::groups(&*self.term.handle.cluster()?, &request.into_inner().names)?;
+        let cluster = self.term.handle.cluster()?;
+        let mut groups = groups::groups(&cluster, &request.into_inner().names)?;
+        for group in &mut groups {
+            group.common_cpu =
+                group.uuid.parse().ok().and_then(|it| self.term.host_facts.common_cpu(&cluster, it));
+        }
         Ok(Response::new(v1::ListGroupsResponse { groups }))
     }
 

@@ -83,6 +83,7 @@ impl GuestFile {
             io_error: None,
             stats: None,
             disk_io: None,
+            crash_cause: None,
         }
     }
 }

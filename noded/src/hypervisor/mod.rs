@@ -25,7 +25,7 @@ use std::{
 };
 
 use muster_core::{
-    calls::{HotplugChange, MigrationLimits, MirrorLink, MirrorStatus, Sync as MirrorSync},
+    calls::{HotplugChange, MigrationLimits, MigrationOffer, MirrorLink, MirrorStatus, Sync as MirrorSync},
     recovery::{Guard, GuardReport, Permit},
     spec::{DiskSpec, GuestSpec},
 };
@@ -40,6 +40,7 @@ pub use disk_moves::{DiskMoves, MoveEnd};
 pub use error::{HypervisorError, IoError};
 pub use hotplug_rules::HotplugError;
 pub use muster_core::hypervisor::HypervisorKind;
+pub(crate) use qemu::{configure_replica_timeout, watch_host_cpu};
 pub use qemu::{parse_agent_interfaces, thaw_guard_main};
 pub use stats::{DiskStats, GuestStats, NicStats};
 
@@ -98,6 +99,8 @@ pub struct GuestReport {
     pub stats: Option<GuestStats>,
     /// The I/O mode of its disks, in words.
     pub disk_io: Option<String>,
+    /// The reason why it has crashed, if that is known.
+    pub crash_cause: Option<String>,
 }
 
 impl GuestReport {
@@ -209,6 +212,27 @@ pub struct Destination {
     pub sees_disks: bool,
     /// The volumes that it sees, if it does not see all.
     pub shared: Vec<Uuid>,
+    /// Whether it awaits the guest on several connections.
+    pub multifd: bool,
+}
+
+/// The source of a migration, and the terms on which its guest is received.
+#[derive(Debug, Clone, Copy)]
+pub struct Source<'a> {
+    /// The only node that may send it.
+    pub peer: &'a str,
+    pub offer: &'a MigrationOffer,
+    /// The receiving node's address.
+    pub listen: IpAddr,
+    pub ignore_cpu_mismatch: bool,
+}
+
+/// A guest that awaits its state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Receiver {
+    pub port: u16,
+    pub multifd: bool,
+    pub warnings: Vec<String>,
 }
 
 /// The capability to migrate running guests between hosts. Calls block, as those of
@@ -221,19 +245,23 @@ pub struct Destination {
 /// destination  (none) --receive--> awaits -------------------------> paused --resume--> runs
 /// ```
 pub trait LiveMigration {
+    /// Describes a running guest for the target, without the servers on standby.
+    fn offer(&self, instance: Uuid, cancel: &Cancel) -> Result<MigrationOffer, HypervisorError>;
+
     /// Makes a guest that awaits the state of another, which only the host of that name may send; gives its port. Its disks
     /// are left alone until the state has come, and may be served meanwhile. A repeated call gives the port again; one that
     /// awaits another peer, or whose sender has failed, is made anew. On failure there is none.
     ///
-    /// A guest that mirrors a host CPU of another model than this node's is refused, unless `ignore_cpu_mismatch` is set.
+    /// A guest that would lose CPU features is refused, unless `ignore_cpu_mismatch` is set.
     fn receive(
         &self,
         request: &StartRequest,
-        peer: &str,
-        listen: IpAddr,
-        ignore_cpu_mismatch: bool,
+        from: &Source<'_>,
         cancel: &Cancel,
-    ) -> Result<u16, HypervisorError>;
+    ) -> Result<Receiver, HypervisorError>;
+
+    /// Returns the time at which a guest that has not been resumed yet has arrived, in milliseconds since 1970.
+    fn arrived_at_ms(&self, instance: Uuid) -> Option<u64>;
 
     /// Sends a guest's state, all but the last; then the guest is stopped and its mirrors have ended. A repeated call goes
     /// on. On failure the guest runs on, with its mirrors where they had not ended.
@@ -250,7 +278,9 @@ pub trait LiveMigration {
 
     /// Sends the last of a guest's state and forgets the guest; one that is forgotten is fine (a repeated call). Its copies
     /// are the same as its disks from then on. On failure it runs on here, or it is not known where it runs.
-    fn finish(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError>;
+    ///
+    /// Returns the milliseconds for which it was paused here, if that is known.
+    fn finish(&self, instance: Uuid, cancel: &Cancel) -> Result<Option<u64>, HypervisorError>;
 
     /// Makes a guest that is being sent go on here; one that is not, or is down, is fine.
     fn cancel(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError>;
@@ -313,6 +343,14 @@ pub trait Mirrors {
         target: &MirrorTarget,
         tell: ProgressFn<'_>,
         cancel: &Cancel,
+    ) -> Result<(), HypervisorError>;
+
+    /// Connects a guest that awaits its state to the servers on standby, so that [`Mirrors::mirror`] need not.
+    fn connect_early(
+        &self,
+        instance: Uuid,
+        peer: &str,
+        offer: &MigrationOffer,
     ) -> Result<(), HypervisorError>;
 
     /// Ends mirrors and forgets the copies; where there are none it is fine.

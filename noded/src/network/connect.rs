@@ -12,7 +12,7 @@ use super::{
     program::{ProgramError, iproute2},
     routed::{self, RouteError, Routing},
     site_script,
-    tap::{self, Device, Tap},
+    tap::{self, Device, ETHERNET_MTU, Tap},
 };
 
 /// An error connecting a NIC.
@@ -80,7 +80,8 @@ pub(crate) async fn connect(
     };
     let (device, queues) = Device::create(queues, nic.mac).map_err(Cause::Create).map_err(failed)?;
     attach(guest, index, nic, &device, routing).await.map_err(failed)?;
-    Ok(Tap { name: device.name().to_owned(), queues, vhost })
+    let mtu = device.mtu().filter(|mtu| *mtu != ETHERNET_MTU);
+    Ok(Tap { name: device.name().to_owned(), queues, vhost, mtu })
 }
 
 /// Connects a NIC's existing tap device as `new` describes it. On failure it is connected as `old` again. May be repeated.
@@ -163,4 +164,17 @@ async fn detach(device: &Device, nics: [&NicSpec; 2]) -> Result<(), Cause> {
 /// Returns the name of the tap device of a running guest's NIC; `None` if it has none, or the name is not known.
 pub(crate) fn tap_name(guest: &GuestSpec, nic: &NicSpec) -> Option<String> {
     guest.layout.as_ref()?.taps.get(&nic.id).cloned()
+}
+
+/// Warns of the NICs that announce a larger MTU to the guest than their tap devices have.
+pub(crate) fn check_mtus(guest: &GuestSpec) -> Vec<String> {
+    let check = |(index, nic): (usize, &NicSpec)| {
+        let announced = guest.layout.as_ref()?.devices.get(&nic.id)?.mtu?;
+        let mtu = Device::find(&tap_name(guest, nic)?).ok()?.mtu().filter(|mtu| *mtu < announced)?;
+        let link = nic.params.link_text();
+        Some(format!(
+            "NIC {index} has the MTU {announced}, but {link} has {mtu} on this node and drops larger frames"
+        ))
+    };
+    guest.nics.iter().enumerate().filter_map(check).collect()
 }

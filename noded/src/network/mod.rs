@@ -12,7 +12,9 @@ mod site_script;
 mod tap;
 
 pub use connect::NetworkError;
-pub(crate) use connect::{Vhost, add_deferred_route, add_deferred_routes, connect, reconnect, tap_name};
+pub(crate) use connect::{
+    Vhost, add_deferred_route, add_deferred_routes, check_mtus, connect, reconnect, tap_name,
+};
 pub(crate) use node_addresses::{check_ssh_ports, interface_address};
 pub(crate) use program::execute as run_program;
 pub(crate) use routed::Routing;

@@ -18,6 +18,7 @@ const VHOST_NET: &str = "/dev/vhost-net";
 const SIOCBRADDIF: libc::Ioctl = 0x89a2;
 /// Longest name of a device, with its NUL.
 const NAME_BYTES: usize = 16;
+pub(super) const ETHERNET_MTU: u16 = 1500;
 
 /// The descriptors through which QEMU uses a tap device.
 #[derive(Debug)]
@@ -27,13 +28,16 @@ pub(crate) struct Tap {
     pub(crate) queues: Vec<OwnedFd>,
     /// One for each queue with `vhost_net`, else none.
     pub(crate) vhost: Vec<OwnedFd>,
+    /// `None` for Ethernet's default.
+    pub(crate) mtu: Option<u16>,
 }
 
 impl Tap {
     /// Records in a guest's layout that a NIC uses this device.
     pub(crate) fn record(&self, nic: &NicSpec, layout: &mut Layout) {
         layout.taps.insert(nic.id, self.name.clone());
-        layout.devices.entry(nic.id).or_default().vhost = !self.vhost.is_empty();
+        let placement = layout.devices.entry(nic.id).or_default();
+        (placement.vhost, placement.mtu) = (!self.vhost.is_empty(), self.mtu);
     }
 }
 
@@ -142,6 +146,11 @@ impl Device {
 
     pub(super) fn name(&self) -> &str {
         &self.name
+    }
+
+    pub(super) fn mtu(&self) -> Option<u16> {
+        let [a, b, c, d, ..] = query(&self.name, libc::SIOCGIFMTU).ok()?.value;
+        i32::from_ne_bytes([a, b, c, d]).try_into().ok()
     }
 
     /// Whether the device has been removed.

@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 use super::{
     QmpError,
     reply::{
-        Balloon, BlockDevice, BlockExport, BlockGraph, BlockNode, BlockStats, Capability, Chardev, Kvm,
-        MachineUuid, MigrationInfo, MigrationParameters, Property, VncServer,
+        Accelerators, Balloon, BlockDevice, BlockExport, BlockGraph, BlockNode, BlockStats, Capability,
+        Chardev, Cpu, CpuExpansion, Kvm, MachineUuid, MigrationInfo, MigrationParameters, Property,
+        VersionInfo, VncServer,
     },
 };
 
@@ -80,6 +81,24 @@ pub(crate) fn query_kvm() -> Command<Kvm> {
     Command::query("query-kvm", Value::Null)
 }
 
+/// Replaces `query-kvm`, which QEMU 11 deprecates.
+pub(crate) fn query_accelerators() -> Command<Accelerators> {
+    Command::query("query-accelerators", Value::Null)
+}
+
+pub(crate) fn query_version() -> Command<VersionInfo> {
+    Command::query("query-version", Value::Null)
+}
+
+pub(crate) fn query_cpus() -> Command<Vec<Cpu>> {
+    Command::query("query-cpus-fast", Value::Null)
+}
+
+/// Lists all CPU features, and whether a model has each.
+pub(crate) fn expand_cpu_model(name: &str) -> Command<CpuExpansion> {
+    Command::query("query-cpu-model-expansion", json!({ "type": "static", "model": { "name": name } }))
+}
+
 pub(crate) fn query_uuid() -> Command<MachineUuid> {
     Command::query("query-uuid", Value::Null)
 }
@@ -131,7 +150,7 @@ pub(crate) fn qom_list(path: &str) -> Command<Vec<Property>> {
     Command::query("qom-list", json!({ "path": path }))
 }
 
-pub(crate) fn qom_get(path: &str, property: &str) -> Command<String> {
+pub(crate) fn qom_get<R: DeserializeOwned>(path: &str, property: &str) -> Command<R> {
     Command::query("qom-get", json!({ "path": path, "property": property }))
 }
 
@@ -347,6 +366,10 @@ pub(crate) fn migrate_set_limits(bytes_per_second: u64, downtime_ms: u32) -> Com
         "migrate-set-parameters",
         json!({ "max-bandwidth": bytes_per_second, "downtime-limit": downtime_ms }),
     )
+}
+
+pub(crate) fn migrate_set_channels(count: u8) -> Command {
+    Command::action("migrate-set-parameters", json!({ "multifd-channels": count }))
 }
 
 pub(crate) fn migrate_set_tls_client(credentials: &str, hostname: &str) -> Command {

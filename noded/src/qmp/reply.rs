@@ -1,6 +1,8 @@
 //! The replies to QMP commands, with the fields that this daemon reads. Other fields are ignored, and each
 //! enum has a variant for all other values, so that a newer QEMU works.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// Reads a counter, which is signed in QEMU's schema. A negative one must not hide the status beside it.
@@ -21,6 +23,8 @@ pub(crate) enum VmStatus {
     IoError,
     Suspended,
     Shutdown,
+    InternalError,
+    GuestPanicked,
     #[serde(other)]
     Other,
 }
@@ -42,6 +46,61 @@ pub(crate) struct Balloon {
 #[derive(Debug, Deserialize)]
 pub(crate) struct Kvm {
     pub(crate) enabled: bool,
+}
+
+/// The accelerator in use.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Accelerators {
+    pub(crate) enabled: String,
+}
+
+/// The reply to `query-version`.
+#[derive(Debug, Deserialize)]
+pub(crate) struct VersionInfo {
+    pub(crate) qemu: Version,
+}
+
+/// A version of QEMU.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Version {
+    pub(crate) major: u32,
+}
+
+/// A virtual CPU.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Cpu {
+    pub(crate) qom_path: String,
+}
+
+/// A CPU model in QEMU's list.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct CpuDefinition {
+    pub(crate) name: String,
+    pub(crate) migration_safe: bool,
+    pub(crate) deprecated: bool,
+    pub(crate) unavailable_features: BTreeSet<String>,
+}
+
+/// The reply to `query-cpu-model-expansion`.
+#[derive(Debug, Deserialize)]
+pub(crate) struct CpuExpansion {
+    model: CpuProperties,
+}
+
+/// The properties of a CPU model. The Boolean ones are its features.
+#[derive(Debug, Deserialize)]
+struct CpuProperties {
+    props: BTreeMap<String, serde_json::Value>,
+}
+
+impl CpuExpansion {
+    /// Iterates over the features that are on, except those that only describe the guest's topology.
+    pub(crate) fn features(self) -> impl Iterator<Item = String> {
+        let is_on = |(name, value): (String, serde_json::Value)| value.as_bool()?.then_some(name);
+        self.model.props.into_iter().filter_map(is_on).filter(|name| name != "ht" && name != "cmp-legacy")
+    }
 }
 
 /// The UUID of a machine.
@@ -238,6 +297,8 @@ pub(crate) enum MigrationStatus {
     WaitUnplug,
     PreSwitchover,
     Completed,
+    Cancelling,
+    Failing,
     Failed,
     Cancelled,
     #[serde(other)]
@@ -296,7 +357,7 @@ pub(crate) struct Capability {
 }
 
 impl Capability {
-    pub(crate) fn on(name: &str) -> Self {
-        Capability { capability: name.to_owned(), state: true }
+    pub(crate) fn new(name: &str, state: bool) -> Self {
+        Capability { capability: name.to_owned(), state }
     }
 }

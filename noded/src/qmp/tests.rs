@@ -123,7 +123,7 @@ async fn who_does_not_speak_qmp_is_not_listened_to() {
 
 #[test]
 fn lines_of_every_kind() {
-    let event = Event { name: "STOP".to_owned(), data: Value::Null };
+    let event = Event { name: "STOP".to_owned(), data: Value::Null, at_ms: 1000 };
     assert_eq!(Line::parse(r#"{"event":"STOP","timestamp":{"seconds":1}}"#).unwrap(), Line::Event(event));
     let done = Line::Answer { id: 3, result: Ok(json!({})) };
     assert_eq!(Line::parse(r#"{"return":{},"id":3,"new":1}"#).unwrap(), done);

@@ -1,6 +1,6 @@
 //! The QMP wire format: outgoing and incoming lines.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 /// A QMP command.
@@ -30,6 +30,15 @@ pub struct Event {
     pub name: String,
     #[serde(default)]
     pub data: Value,
+    /// When it happened, in milliseconds since 1970.
+    #[serde(default, rename = "timestamp", deserialize_with = "milliseconds")]
+    pub at_ms: u64,
+}
+
+fn milliseconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+    let time = Value::deserialize(from)?;
+    let part = |name: &str| time[name].as_u64().unwrap_or_default();
+    Ok(part("seconds").saturating_mul(1000).saturating_add(part("microseconds") / 1000))
 }
 
 /// The first line that a QMP server sends.

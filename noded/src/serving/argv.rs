@@ -16,19 +16,16 @@ use crate::{
 const CONNECTIONS_MAX: u32 = 900;
 /// The export's name on the control socket.
 pub(super) const EXPORT_ID: &str = "copy";
+pub(super) const PLACEHOLDER: &str = "placeholder";
 
 /// The NBD export of one replica.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Export<'a> {
     pub(super) copy: Uuid,
-    /// Where it is.
-    pub(super) disk: &'a DiskAddress,
-    /// The size of the replica in bytes, if its volume is larger.
-    pub(super) limit: Option<u64>,
+    /// The result of [`file_node`] or [`placeholder_node`].
+    pub(super) file: &'a Value,
     /// Whether a write completes before it is on stable storage.
     pub(super) write_back: bool,
-    /// The interface for direct I/O; `None` uses the page cache.
-    pub(super) direct: Option<DiskAio>,
     pub(super) peer: &'a str,
     pub(super) listen: IpAddr,
     pub(super) port: u16,
@@ -45,18 +42,33 @@ pub(super) fn raw_node() -> Value {
     json!({ "driver": "raw", "node-name": "disk", "file": "file", "discard": "unmap" })
 }
 
-/// The arguments, without the program.
-pub(super) fn arguments(export: &Export<'_>) -> Vec<String> {
-    let mut file = objects::disk("file", export.disk);
-    if let Some(aio) = export.direct {
+/// Describes the node below it. `direct` is the interface for direct I/O, without which it uses the page cache. `limit` is
+/// the size of the replica in bytes, if its volume is larger.
+pub(super) fn file_node(disk: &DiskAddress, direct: Option<DiskAio>, limit: Option<u64>) -> Value {
+    let mut file = objects::disk("file", disk);
+    if let Some(aio) = direct {
         file["cache"] = json!({ "direct": true });
         objects::set_aio(&mut file, aio);
     }
-    if let Some(bytes) = export.limit {
+    if let Some(bytes) = limit {
         file["node-name"] = json!("volume");
         file =
             json!({ "driver": "raw", "node-name": "file", "size": bytes, "file": file, "discard": "unmap" });
     }
+    file
+}
+
+/// Describes the node that stands in for it. It is a file too, because the exported node keeps the flags of its first
+/// child, and would otherwise never punch holes.
+pub(super) fn placeholder_node(fd: RawFd) -> Value {
+    let path = format!("/proc/self/fd/{fd}");
+    json!({ "driver": "file", "node-name": PLACEHOLDER, "filename": path, "locking": "off", "discard": "unmap" })
+}
+
+/// The arguments, without the program.
+pub(super) fn arguments(export: &Export<'_>) -> Vec<String> {
+    let mut raw = raw_node();
+    raw["file"] = export.file["node-name"].clone();
     let tls = objects::credentials("tls", export.certificates, End::Server);
     let peers = objects::only_peer("peers", export.peer);
     let server = json!({
@@ -73,7 +85,7 @@ pub(super) fn arguments(export: &Export<'_>) -> Vec<String> {
     let monitor = json!({ "chardev": "control" });
     let mut arguments = vec!["--pidfile".to_owned(), export.pid.display().to_string()];
     // The export first, the control socket last: who reaches that one finds the copy served.
-    let mut options = vec![("--blockdev", file.to_string()), ("--blockdev", raw_node().to_string())];
+    let mut options = vec![("--blockdev", export.file.to_string()), ("--blockdev", raw.to_string())];
     if let Some(events) = export.events {
         // A quorum node drops TRIM requests, as the mirror does on the primary. Writes of zeros still punch holes.
         let quorum = json!({

@@ -4,23 +4,24 @@
 mod argv;
 
 pub(crate) mod io_probe;
+mod launch;
 mod offers;
 mod saturation;
+mod standby;
 mod write_errors;
 
 use std::{
     collections::BTreeMap,
-    fs, io,
-    net::{IpAddr, TcpListener},
+    fs,
+    net::IpAddr,
     path::{Path, PathBuf},
     sync::Mutex,
     time::Duration,
 };
 
-use muster_core::{calls::MirrorStatus, params::DiskAio, recovery::Guard};
+use muster_core::{calls::MirrorStatus, recovery::Guard};
 use muster_host::{
-    FileError, FormatError, JsonFormat, OpenFiles, error_chain, failed, lock, read_text, remove_dir,
-    remove_file,
+    FileError, FormatError, JsonFormat, error_chain, failed, lock, read_text, remove_dir, remove_file,
     tasks::{self, Task},
 };
 use muster_proto::transport::Fingerprint;
@@ -31,26 +32,19 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use self::{argv::Export, io_probe::QemuProgram};
+use self::launch::Backing;
 use crate::{
-    guest_users::{GuestProgram, GuestUserError, GuestUsers, listen},
-    process,
-    program_log::{self, tail},
+    guest_users::{GuestUserError, GuestUsers},
+    process, program_log,
     qmp::{Qmp, command},
-    storage::{DiskAddress, DiskStores, StorageError, file_uuid, names},
+    storage::{DiskStores, StorageError, file_uuid, names},
 };
 
 const RECORD_FORMAT: JsonFormat = JsonFormat { version: 1 };
-const PROGRAM: &str = "qemu-storage-daemon";
-/// How long it may take to serve its control socket: it has opened the file and listens by then. A connection that it does not
-/// greet is given up after 5 s, and there must be time for some more.
-const SERVE_LIMIT: Duration = Duration::from_secs(30);
 /// How long it may take to end once it was told to; then it is killed, and awaited once more.
 const QUIT_LIMIT: Duration = Duration::from_secs(3);
 /// Between two looks.
-const AGAIN: Duration = Duration::from_millis(10);
-/// A free port may be taken by another before it is used; so many at once are not.
-const PORTS_TRIED: u32 = 5;
+const AGAIN: Duration = Duration::from_millis(5);
 /// What a storage daemon says.
 const LOG: &str = "log";
 /// How often these are looked at.
@@ -106,6 +100,19 @@ struct Record {
     /// It was ended for a recovery, and no write had failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     revoked: bool,
+    /// It serves a placeholder, and has never had the volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    standby: bool,
+}
+
+impl Record {
+    /// Whether its server can be used instead of a new one.
+    fn suits(&self, new: &Record) -> bool {
+        (&self.peer, self.listen, &self.certificates, self.handed_over)
+            == (&new.peer, new.listen, &new.certificates, false)
+            && (new.logged_since.is_none()
+                || (self.logged_since.is_some() && self.logged_since <= new.logged_since))
+    }
 }
 
 /// The files of what serves a copy.
@@ -205,51 +212,43 @@ impl Serving {
             return Err(ServingError::Size { copy, bytes, size_mib });
         }
         let files = self.files(copy);
+        let (backing, wanted) = (
+            Backing { disk: Some((&address, whole)), bytes, write_back },
+            self.record_for(peer, listen, guard)?,
+        );
         // One that hangs would make the peer's guest hang, and one that is being handed over ends.
-        let certificates = self.certificates()?;
-        if let Some(known) = read(&files.record)?
-            && (known.peer.as_str(), known.listen, known.handed_over) == (peer, listen, false)
-            && known.certificates == certificates
-            && (guard.is_none() || (known.logged_since.is_some() && known.logged_since <= guard))
-            && !has_failed_write(&known, &files)
-            && self.lives(&files)
-            && self.runtime.block_on(saturation::is_usable(&files.control, (listen, known.port).into()))
+        if let Some(known) =
+            read(&files.record)?.filter(|known| known.suits(&wanted) && !has_failed_write(known, &files))
         {
-            self.runtime.block_on(enable_discard(copy, &files));
-            return Ok(known.port);
-        }
-        self.end(copy, &files)?;
-        let mut last = String::new();
-        for _ in 0..PORTS_TRIED {
-            let port = free_port(listen).map_err(|source| ServingError::Start {
-                copy,
-                words: format!("cannot listen on {listen}: {source}"),
-            })?;
-            if self.is_revoked_port(port)? {
-                continue;
-            }
-            let (peer, certificates) = (peer.to_owned(), certificates.clone());
-            let record = Record {
-                peer,
-                listen,
-                port,
-                certificates,
-                handed_over: false,
-                logged_since: guard,
-                revoked: false,
-            };
-            match self.launch(copy, &files, (&address, bytes, whole), write_back, &record)? {
-                None => return Ok(port),
-                Some(words) => {
-                    self.end(copy, &files)?;
-                    last = words;
-                    if !last.contains("in use") {
-                        break;
+            if known.standby {
+                match self.activate(copy, &files, backing, &known) {
+                    Ok(()) => return Ok(known.port),
+                    Err(error) => {
+                        tracing::warn!(%copy, error = error_chain(&error), "replacing a server on standby")
                     }
                 }
+            } else if self.lives(&files)
+                && self.runtime.block_on(saturation::is_usable(&files.control, (listen, known.port).into()))
+            {
+                self.runtime.block_on(enable_discard(copy, &files));
+                return Ok(known.port);
             }
         }
-        Err(ServingError::Start { copy, words: last })
+        self.start(copy, &files, backing, wanted)
+    }
+
+    /// Returns the record of a new server, without its port.
+    fn record_for(&self, peer: &str, listen: IpAddr, guard: Option<Guard>) -> Result<Record, ServingError> {
+        Ok(Record {
+            peer: peer.to_owned(),
+            listen,
+            port: 0,
+            certificates: self.certificates()?,
+            handed_over: false,
+            logged_since: guard,
+            revoked: false,
+            standby: false,
+        })
     }
 
     /// The fingerprint of this node's data certificate and of the CAs by which others are known.
@@ -259,84 +258,6 @@ impl Serving {
             text += &read_text(&self.certificates.join(name))?;
         }
         Ok(Fingerprint::of(text.as_bytes()).to_string())
-    }
-
-    /// Returns the interface for direct I/O to a replica, if its file system allows that.
-    async fn direct_aio(&self, copy: Uuid, disk: &DiskAddress) -> Option<DiskAio> {
-        if !io_probe::allows_direct(disk).await {
-            return None;
-        }
-        Some(io_probe::direct_aio(&self.users, copy, QemuProgram { name: PROGRAM, arguments: &[] }).await)
-    }
-
-    /// Starts a storage daemon and waits until it serves; gives its words where it does not.
-    fn launch(
-        &self,
-        copy: Uuid,
-        files: &Files,
-        (disk, bytes, whole): (&DiskAddress, u64, u64),
-        write_back: bool,
-        record: &Record,
-    ) -> Result<Option<String>, ServingError> {
-        fs::create_dir_all(&files.folder).map_err(failed("create", &files.folder))?;
-        let certificates = self.users.certificates(copy, &self.certificates, &files.folder)?;
-        self.users.give(copy, disk.path())?;
-        self.users.make(copy, &files.pid)?;
-        // A replica that is written back is that of a UEFI variable store, which relies on the page cache.
-        let direct = if write_back { None } else { self.runtime.block_on(self.direct_aio(copy, disk)) };
-        let mut open = OpenFiles::default();
-        // Before the process: whatever dies in between, it is found.
-        write(&files.record, record)?;
-        let log = program_log::create(&files.log).map_err(failed("write", &files.log))?;
-        let failed_start = |source| ServingError::Start { copy, words: format!("{PROGRAM}: {source}") };
-        let mut events = None;
-        if record.logged_since.is_some() {
-            self.users.make(copy, &files.events)?;
-            events = Some(write_errors::chardev(&files.events, &mut open).map_err(failed_start)?);
-        }
-        let arguments = argv::arguments(&Export {
-            events: events.as_deref(),
-            limit: (bytes < whole).then_some(bytes),
-            copy,
-            write_back,
-            direct,
-            disk,
-            peer: &record.peer,
-            listen: record.listen,
-            port: record.port,
-            certificates: &certificates,
-            control: listen(&files.control, &mut open)?,
-            pid: &files.pid,
-        });
-        let program = GuestProgram {
-            name: PROGRAM,
-            keeps_buffers: true,
-            arguments: &arguments,
-            groups: &[],
-            disk_bytes_max: bytes,
-            files: open,
-            log: &log,
-        };
-        let mut process = self.users.spawn(copy, program).map_err(failed_start)?;
-        self.runtime.block_on(async {
-            let serves = async {
-                while Qmp::connect(&files.control).await.is_err() || has_failed_write(record, files) {
-                    sleep(AGAIN).await;
-                }
-            };
-            let served = tokio::select! {
-                served = timeout(SERVE_LIMIT, serves) => {
-                    served.map_err(|_| "the storage daemon did not start serving in time".to_owned())
-                }
-                _ended = process.exited() => Err(format!("{PROGRAM} exited{}", tail(&files.log))),
-            };
-            // It is reaped when it ends, if this daemon is still there.
-            tokio::spawn(async move {
-                let _ended = process.exited().await;
-                process.exit()
-            });
-            Ok(served.err())
-        })
     }
 
     /// Ends serving copies; one that is not served is fine.
@@ -353,7 +274,7 @@ impl Serving {
 
     pub(crate) fn is_served(&self, volume: Uuid) -> bool {
         let files = self.files(volume);
-        files.record.exists() && process::find(&files.pid).is_some()
+        files.record.exists() && process::find(&files.pid).is_some() && !standby::is_standby(&files)
     }
 
     /// Ends serving copies, as their peer's guest is to run here: as [`Serving::release`], but that they had all of its writes
@@ -380,7 +301,7 @@ impl Serving {
 
     /// Whether the peer could write to a replica all along.
     fn is_complete(&self, known: &Record, files: &Files) -> bool {
-        known.handed_over || (self.lives(files) && !has_failed_write(known, files))
+        known.handed_over || (!known.standby && self.lives(files) && !has_failed_write(known, files))
     }
 
     fn lives(&self, files: &Files) -> bool {
@@ -448,7 +369,7 @@ impl Serving {
     /// When the directory can't be read.
     pub(crate) fn served(&self) -> Result<Vec<Uuid>, ServingError> {
         let copies = self.copies()?.into_iter();
-        Ok(copies.filter(|copy| process::find(&self.files(*copy).pid).is_some()).collect())
+        Ok(copies.filter(|copy| self.is_served(*copy)).collect())
     }
 
     /// Lists the copies that have a directory here.
@@ -504,9 +425,4 @@ fn read(path: &Path) -> Result<Option<Record>, ServingError> {
 
 fn write(path: &Path, record: &Record) -> Result<(), ServingError> {
     Ok(RECORD_FORMAT.write(path, record)?)
-}
-
-/// A port that nobody listens on at this moment.
-fn free_port(listen: IpAddr) -> io::Result<u16> {
-    Ok(TcpListener::bind((listen, 0))?.local_addr()?.port())
 }

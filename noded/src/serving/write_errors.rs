@@ -55,8 +55,9 @@ impl Serving {
 
     fn revoke_one(&self, copy: Uuid, guard: Guard, peer: &str) -> Result<bool, ServingError> {
         let files = self.files(copy);
-        let covers =
-            |known: &Record| known.peer == peer && known.logged_since.is_some_and(|since| since <= guard);
+        let covers = |known: &Record| {
+            known.peer == peer && !known.standby && known.logged_since.is_some_and(|since| since <= guard)
+        };
         let Some(known) = read(&files.record)?.filter(covers) else { return Ok(false) };
         // The log of a storage daemon that has ended by itself may have been lost with the host's power.
         if process::find(&files.pid).is_none() {

@@ -153,6 +153,9 @@ impl From<Output> for v1::Output {
             continues_chain: output.continues_chain,
             kept_is_damaged: output.kept_is_damaged,
             stored_bytes: output.stored_bytes,
+            migration_offer: output.migration_offer.map(|offer| (*offer).write()),
+            multifd: output.multifd,
+            paused_ms: output.paused_ms,
         }
     }
 }
@@ -183,6 +186,12 @@ impl TryFrom<v1::Output> for Output {
             continues_chain: wire.continues_chain,
             kept_is_damaged: wire.kept_is_damaged,
             stored_bytes: wire.stored_bytes,
+            migration_offer: wire
+                .migration_offer
+                .map(|it| Field::read("migration_offer", it).map(Box::new))
+                .transpose()?,
+            multifd: wire.multifd,
+            paused_ms: wire.paused_ms,
             warnings: wire.warnings.iter().take(WARNINGS_MAX).map(cut).collect(),
             ..Output::default()
         })

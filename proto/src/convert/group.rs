@@ -33,6 +33,7 @@ pub fn group_info(cluster: &Cluster, group: &Group) -> v1::GroupInfo {
         networks,
         tags: group.tags.to_texts(),
         ipolicy: group.ipolicy.to_pairs().into_iter().collect(),
+        common_cpu: None,
     }
 }
 

@@ -65,6 +65,7 @@ fn write(spec: GuestSpec) -> v1::Guest {
         nics,
         tags,
         path_roots,
+        vm_generation_id,
         machine,
         layout,
     } = spec;
@@ -86,6 +87,7 @@ fn write(spec: GuestSpec) -> v1::Guest {
         nics: nics.into_iter().map(Into::into).collect(),
         tags: tags.write(),
         path_roots: fields::all_texts(path_roots),
+        vm_generation_id: vm_generation_id.write(),
         machine: machine.map(Into::into),
         layout: layout.map(|it| layout::write(*it)),
         ..v1::Guest::default()
@@ -125,6 +127,7 @@ impl TryFrom<v1::Guest> for GuestSpec {
             nics,
             tags,
             path_roots,
+            vm_generation_id,
             machine,
             layout,
             memory_mib: _,
@@ -162,6 +165,7 @@ impl TryFrom<v1::Guest> for GuestSpec {
             nics: nics.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             tags: Field::read("guest.tags", tags)?,
             path_roots: fields::all_parsed("guest.path_roots", &path_roots)?,
+            vm_generation_id: Field::read("guest.vm_generation_id", vm_generation_id)?,
             machine: machine.map(TryInto::try_into).transpose()?,
             layout: layout.map(layout::read).transpose()?.map(Box::new),
         })

@@ -1,10 +1,8 @@
-//! Converts mirror and migration calls between protobuf and core types.
+//! Converts mirror calls between protobuf and core types.
 
 use std::collections::BTreeMap;
 
-use muster_core::calls::{
-    Guard, MigrationCall, MigrationLimits, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync,
-};
+use muster_core::calls::{Guard, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync};
 use uuid::Uuid;
 
 use super::{
@@ -15,16 +13,16 @@ use super::{
 use crate::v1;
 
 /// A TCP port, or 0 for none.
-mod optional_port {
+pub(super) mod optional_port {
     use super::WireError;
 
-    pub(super) fn read(field: &'static str, wire: u32) -> Result<Option<u16>, WireError> {
+    pub(in crate::convert) fn read(field: &'static str, wire: u32) -> Result<Option<u16>, WireError> {
         let expected = "expected a TCP port from 1 to 65535, or 0 for none";
         let port = u16::try_from(wire).map_err(|_| WireError::wrong(field, &wire.to_string(), expected))?;
         Ok(Some(port).filter(|port| *port != 0))
     }
 
-    pub(super) fn write(port: Option<u16>) -> u32 {
+    pub(in crate::convert) fn write(port: Option<u16>) -> u32 {
         port.map_or(0, u32::from)
     }
 }
@@ -160,16 +158,6 @@ impl Field for (Uuid, u64) {
     }
 }
 
-impl Field for MigrationLimits {
-    type Wire = (u32, u32);
-    fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
-        Ok(MigrationLimits { bandwidth_mib_s: wire.0, downtime_ms: wire.1 })
-    }
-    fn write(self) -> Self::Wire {
-        (self.bandwidth_mib_s, self.downtime_ms)
-    }
-}
-
 variants! {
     MirrorCall, call: mirror_call::Call;
     Serve(CopiesServe) {
@@ -184,16 +172,4 @@ variants! {
     Check(MirrorsCheck) { instance = instance_uuid, copies = copy_uuids }
     Served(CopiesServed) { copies = copy_uuids, peer }
     Revoke(CopiesRevoke) { copies, peer }
-}
-
-variants! {
-    MigrationCall, call: migration_call::Call;
-    Machine(MigrateMachine) { instance = instance_uuid, name }
-    Receive(MigrateReceive) { guest, ignore_cpu_mismatch, peer, listen = listen_ip }
-    Send(MigrateSend) {
-        instance = instance_uuid, name, peer, address = ip, port as optional_port, sees_disks,
-        shared = shared_uuids, limits = bandwidth_mib_s + downtime_ms
-    }
-    Finish(MigrateFinish) { instance = instance_uuid, name }
-    Cancel(MigrateCancel) { instance = instance_uuid, name }
 }

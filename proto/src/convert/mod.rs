@@ -18,6 +18,7 @@ pub mod job;
 mod job_filter;
 mod label;
 pub mod message;
+mod migration;
 pub mod mirror;
 pub mod operation;
 pub mod os;

@@ -21,6 +21,10 @@ pub fn unsupported_in(protocol: u32, call: &NodeCall) -> Option<String> {
     if let Some(feature) = description.feature.filter(|feature| feature.protocol > protocol) {
         return Some(feature.name);
     }
+    let mut devices = description.spec?.layout.iter().flat_map(|layout| layout.devices.values());
+    if protocol < 4 && devices.any(|device| device.mtu.is_some()) {
+        return Some("NICs that announce their bridge's MTU".to_owned());
+    }
     let spec = description.spec.filter(|_| protocol == 2)?;
     protocol2::unsupported(spec).map(|what| format!("the {what} of {}", spec.name))
 }

@@ -14,6 +14,7 @@ mod ganeti;
 mod ganeti_exports;
 mod group;
 mod guest_input;
+mod hosts;
 mod images;
 mod journal;
 mod journal_file;
@@ -55,7 +56,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 25] = [
+pub const TARGETS: [Target; 26] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "ganeti", read: ganeti::read, seeds: ganeti::seeds },
@@ -65,6 +66,7 @@ pub const TARGETS: [Target; 25] = [
     Target { name: "ganeti-exports", read: ganeti_exports::read, seeds: ganeti_exports::seeds },
     Target { name: "group", read: group::read, seeds: group::seeds },
     Target { name: "guest-input", read: guest_input::read, seeds: guest_input::seeds },
+    Target { name: "hosts", read: hosts::read, seeds: hosts::seeds },
     Target { name: "images", read: images::read, seeds: images::seeds },
     Target { name: "journal", read: journal::read, seeds: journal::seeds },
     Target { name: "journal-file", read: journal_file::read, seeds: journal_file::seeds },

@@ -1,6 +1,6 @@
-//! Failures at the end of a migration, when an undo would stop the only QEMU that has the guest.
+//! The end of a migration: its pause, and failures when an undo would stop the only QEMU that has the guest.
 
-use std::{fs, thread, time::Duration};
+use std::{fs, os::unix::fs::MetadataExt, thread, time::Duration};
 
 use rustix::process::{Signal, kill_process};
 use serde_json::json;
@@ -12,11 +12,137 @@ use super::{
 use crate::{
     backups::settle,
     cluster::wait_for,
-    guests::{machines, pid},
+    guests::{machines, pid, processes_on},
+    node_programs::{has_qemu_7, restart_node},
+    tools::not_run,
 };
+
+/// Starts a migration of web1, and returns its job once the guest is paused and only the master's word is missing.
+fn reach_switchover(site: &Site, guest: &mut Guest) -> u64 {
+    site.cluster.faults(3, "[mirror]\ndelay_ms = 4000\n");
+    let job = site.cluster.submit("instance migrate -f web1");
+    wait_for("the mirror has ended", || {
+        guest.monitor.execute("query-migrate", json!({}))["status"] == "pre-switchover"
+            && guest.other_drivers().is_empty()
+    });
+    site.cluster.faults(3, "");
+    job
+}
+
+/// Kills the master at the switchover, and then runs `meanwhile`.
+fn resumes_without_a_master(meanwhile: impl FnOnce(&Site)) {
+    let site = Site::new(Variant::Plain);
+    let (cluster, mut guest) = (&site.cluster, site.add_guest(MIRRORED));
+    guest.write_extents();
+    let job = reach_switchover(&site, &mut guest);
+    cluster.devcluster(&["kill", "master"]).exits(0);
+    meanwhile(&site);
+    wait_for("the guest runs", || guest.monitor.execute("query-status", json!({}))["running"] == true);
+    guest.write_some();
+
+    cluster.devcluster(&["start", "master"]).exits(0);
+    assert!(!settle(cluster, job));
+    cluster.gnt(&format!("job info {job}")).says(&["the master did not continue the migration within 15 s"]);
+    assert_eq!((cluster.instance("web1").primary.as_str(), machines(cluster)), ("node2", 1));
+    assert_eq!(processes_on(cluster, 2), [pid(cluster, 2, "web1")], "no server is left on standby");
+    site.assert_intact(&mut guest);
+}
+
+#[test]
+fn a_source_without_a_master_resumes_its_guest_and_refuses_a_late_finish() {
+    resumes_without_a_master(|_| ());
+}
+
+fn prepares_the_reverse_mirror(variant: Variant) {
+    let site = Site::new(variant);
+    let (cluster, mut guest) = (&site.cluster, site.add_guest(MIRRORED));
+    guest.write_extents();
+    let source = pid(cluster, 2, "web1");
+    let job = reach_switchover(&site, &mut guest);
+    let servers = Vec::from_iter(processes_on(cluster, 2).into_iter().filter(|it| *it != source));
+    let mut target = Guest::connect(cluster, 3, 0);
+    let nodes = target.monitor.execute("query-named-block-nodes", json!({ "flat": true }));
+    let connection =
+        nodes.as_array().unwrap().iter().find(|it| it["drv"] == "nbd").expect("it has connected");
+    let open = fs::read_dir(format!("/proc/{}/fd", servers[0].as_raw_nonzero())).unwrap();
+    let open = Vec::from_iter(open.flatten().flat_map(|it| fs::read_link(it.path())));
+    assert!(
+        !open.contains(&site.volumes("web1")[0]),
+        "the server must not have the source's disk yet: {open:?}"
+    );
+
+    assert!(settle(cluster, job), "{}", cluster.gnt(&format!("job info {job}")));
+    cluster.ok(&format!("job info {job}")).says(&["the guest was paused for"]).does_not_say("warning");
+    assert_eq!(processes_on(cluster, 2), servers);
+    let nodes = target.monitor.execute("query-named-block-nodes", json!({ "flat": true }));
+    assert!(nodes.as_array().unwrap().iter().any(|it| it["file"] == connection["file"]), "{nodes}");
+    site.assert_intact(&mut target);
+
+    let (replica, device) = (site.volumes("web1").remove(1), target.list("query-block").remove(0));
+    let used = replica.metadata().unwrap().blocks();
+    target.hmp(&format!("qemu-io -d {} \"write -q -P 0 0 8M\"", device["qdev"].as_str().unwrap()));
+    assert!(replica.metadata().unwrap().blocks() < used, "zeros become holes of the replica");
+}
+
+#[test]
+fn the_reverse_mirror_is_prepared_before_the_pause_and_gets_the_disk_after_it() {
+    prepares_the_reverse_mirror(Variant::Plain);
+}
 
 mod labs {
     use super::*;
+
+    #[test]
+    fn a_restarted_source_without_a_master_resumes_its_guest() {
+        resumes_without_a_master(|site| {
+            site.cluster.devcluster(&["kill", "node2"]).exits(0);
+            site.cluster.devcluster(&["start", "node2"]).exits(0);
+        });
+    }
+
+    #[test]
+    fn a_guarded_reverse_mirror_is_prepared_too() {
+        prepares_the_reverse_mirror(Variant::Guarded);
+    }
+
+    #[test]
+    fn a_dead_server_on_standby_is_replaced() {
+        let site = Site::new(Variant::Plain);
+        let (cluster, mut guest) = (&site.cluster, site.add_guest(MIRRORED));
+        guest.write_extents();
+        let (source, job) = (pid(cluster, 2, "web1"), reach_switchover(&site, &mut guest));
+        let server = processes_on(cluster, 2).into_iter().find(|it| *it != source).unwrap();
+        kill_process(server, Signal::KILL).unwrap();
+        assert!(settle(cluster, job));
+        cluster.ok(&format!("job info {job}")).does_not_say("stale");
+        site.assert_intact(&mut Guest::connect(cluster, 3, 0));
+    }
+
+    #[test]
+    fn multifd_is_used_only_between_two_processes_of_qemu_10() {
+        if !has_qemu_7() || !rustix::process::geteuid().is_root() {
+            return not_run("migrations between QEMU 7.2 and 10: these need Debian 12 and root");
+        }
+        let site = Site::new(Variant::Qemu10);
+        let cluster = &site.cluster;
+        cluster.ok("cluster modify -H machine_version=pc-q35-7.2");
+        site.add_guest(MIRRORED).write_extents();
+        let mut records = 0;
+        for (node, multifd) in [(3, true), (2, false), (3, false)] {
+            if node == 2 {
+                restart_node(cluster, 2, "true");
+            }
+            cluster.ok("instance migrate -f web1").does_not_say("stale");
+            let mut guest = Guest::connect(cluster, node, records);
+            let capabilities = guest.list("query-migrate-capabilities");
+            assert!(
+                capabilities.contains(&json!({ "capability": "multifd", "state": multifd })),
+                "node{node}"
+            );
+            site.assert_intact(&mut guest);
+            records = guest.records;
+        }
+    }
 
     #[test]
     fn a_failed_cleanup_on_the_source_does_not_undo_a_migration() {

@@ -2,10 +2,13 @@
 
 use std::fs;
 
+use serde_json::json;
+
 use super::guests::{disks_have_their_own_data, label_disks, nics, shell};
 use crate::{
     cluster::Cluster,
-    guests::{booted, boots, cluster, copies_are_identical, has_status, in_sync, pid},
+    guests::{booted, boots, cluster, copies_are_identical, has_status, in_sync, pid, processes},
+    io_errors::Monitor,
     node_programs::{has_qemu_7, prefer, qemu_10, restart_node, wrapper},
     tools::not_run,
 };
@@ -20,27 +23,53 @@ fn two_nodes() -> Option<Cluster> {
 }
 
 #[test]
-fn a_guest_with_the_host_cpu_migrates_to_another_model_only_on_request() {
+fn a_guest_migrates_to_a_cpu_without_its_features_only_on_request() {
     let Some(cluster) = two_nodes() else { return };
-    let cpuinfo = cluster.dir().join("cpuinfo");
+    // node2 has another model name, which does not matter, and lacks an instruction.
+    let (cpuinfo, bin) = (cluster.dir().join("cpuinfo"), cluster.dir().join("poorer"));
     let other =
         |line| if str::starts_with(line, "model name") { "model name\t: Other CPU 3000" } else { line };
     let text = fs::read_to_string("/proc/cpuinfo").unwrap();
     fs::write(&cpuinfo, text.lines().map(other).collect::<Vec<_>>().join("\n")).unwrap();
-    restart_node(&cluster, 2, &format!("mount --bind {} /proc/cpuinfo", cpuinfo.display()));
-    cluster.ok("instance add -t diskless -n node1 -m 64M -o none -H cpu_type=host host1");
-    cluster.ok("instance add -t diskless -n node1 -m 64M -o none -H cpu_type=Nehalem named1");
+    wrapper(&bin, "qemu-system-x86_64", "exec /usr/bin/qemu-system-x86_64 \"$@\" -global x86_64-cpu.aes=off");
+    restart_node(&cluster, 2, &format!("mount --bind {} /proc/cpuinfo; {}", cpuinfo.display(), prefer(&bin)));
 
+    for (name, cpu_type) in [("host1", "host"), ("named1", "Westmere")] {
+        cluster.ok(&format!(
+            "instance add -t mirror -s 8M -n node1:node2 -m 64M -o none -H cpu_type={cpu_type} {name}"
+        ));
+        let before = processes(&cluster);
+        let refused = cluster.gnt(&format!("instance migrate -f {name}")).exits(1);
+        refused.says(&["lacks CPU features that the guest has: aes;", "--ignore-cpu-mismatch"]);
+        assert_eq!((cluster.instance(name).primary.as_str(), processes(&cluster)), ("node1", before));
+        has_status(&cluster, name, "running");
+    }
     cluster
-        .gnt("instance migrate -f -n node2 host1")
-        .exits(1)
-        .says(&["Other CPU 3000", "--ignore-cpu-mismatch"]);
-    assert_eq!(cluster.instance("host1").primary, "node1");
-    has_status(&cluster, "host1", "running");
-    cluster.ok("instance migrate -f -n node2 named1");
-    cluster.ok("instance migrate -f -n node2 --ignore-cpu-mismatch host1");
+        .ok("instance migrate -f --ignore-cpu-mismatch host1")
+        .says(&["aes; programs that use them will crash"]);
     assert_eq!(cluster.instance("host1").primary, "node2");
-    has_status(&cluster, "host1", "running");
+    cluster.ok("instance migrate -f host1").does_not_say("warning");
+    // A guest still starts without a feature of its model.
+    cluster.ok("instance failover -f --shutdown-timeout 0 named1");
+    has_status(&cluster, "named1", "running");
+}
+
+#[test]
+fn the_vm_generation_id_changes_in_a_rollback_and_not_in_a_migration() {
+    let cluster = cluster(2);
+    cluster.ok("instance add -t mirror -s 8M -n node1:node2 -m 64M -o none -H vmgenid=true web1");
+    let id = |node| Monitor::on(&cluster, node).execute("query-vm-generation-id", json!({}));
+    let first = id(1);
+    cluster.ok("instance migrate -f web1");
+    assert_eq!(id(2), first);
+    cluster.ok("instance shutdown --timeout 0 web1");
+    cluster.ok("instance snapshot create web1 before");
+    cluster.ok("instance start web1");
+    assert_eq!(id(2), first);
+    cluster.ok("instance shutdown --timeout 0 web1");
+    cluster.ok("instance snapshot rollback -f web1 before");
+    cluster.ok("instance start web1");
+    assert_ne!(id(2), first);
 }
 
 #[test]

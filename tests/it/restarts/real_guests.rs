@@ -1,5 +1,7 @@
 //! Restarts of QEMU processes that are killed.
 
+use std::{io::Write, os::unix::net::UnixStream};
+
 use muster_proto::v1::{self, JobStatus};
 use rustix::process::{Signal, kill_process};
 
@@ -7,6 +9,8 @@ use super::{PRE, gap_ms, is_back, restart_is, restart_jobs, restarted};
 use crate::{
     cluster::{Cluster, wait_for},
     guests::{booted, cluster, copies_are_identical, has_status, in_sync, last_words, machines, pid},
+    node_programs::{prefer, restart_node, wrapper},
+    tools::not_run,
 };
 
 /// Kills an instance's guest on node1.
@@ -92,4 +96,34 @@ mod labs {
         cluster.ok("instance shutdown web1");
         copies_are_identical(&cluster, "web1");
     }
+}
+
+/// A panic device stops the guest for good, as an internal error of KVM does.
+#[test]
+fn a_guest_that_qemu_cannot_continue_has_crashed_and_is_restarted() {
+    if !rustix::process::geteuid().is_root() {
+        return not_run("a guest with a panic device: this needs root");
+    }
+    let cluster = cluster(2);
+    let bin = cluster.dir().join("panicky");
+    wrapper(
+        &bin,
+        "qemu-system-x86_64",
+        "exec /usr/bin/qemu-system-x86_64 \"$@\" -device pvpanic -action panic=pause",
+    );
+    restart_node(&cluster, 2, &prefer(&bin));
+    cluster.ok("instance add -t mirror -n node2:node1 -s 8M -m 32M -o none -B on_failure=none web1");
+    let mut monitor =
+        UnixStream::connect(cluster.node_dir(2).join(format!("run/{}.o", cluster.instance("web1").uuid)))
+            .unwrap();
+    let panic = r#"{"execute":"human-monitor-command","arguments":{"command-line":"o /b 0x505 1"}}"#;
+    monitor.write_all(format!("{{\"execute\":\"qmp_capabilities\"}}{panic}").as_bytes()).unwrap();
+    has_status(&cluster, "web1", "ERROR_crashed");
+    restart_node(&cluster, 2, "true");
+    has_status(&cluster, "web1", "ERROR_crashed");
+    cluster.ok("instance info web1").says(&["Crashed: its kernel panicked"]);
+    cluster.gnt("cluster verify").exits(1).says(&["its kernel panicked"]);
+    cluster.ok("instance modify -B on_failure=restart web1");
+    has_status(&cluster, "web1", "running");
+    in_sync(&cluster, "web1");
 }

@@ -50,6 +50,7 @@ pub(crate) struct Delivery {
 }
 
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "most answers are those of calls")]
 pub(crate) enum Answer {
     Hooks(NodeAnswer),
     Call(CallAnswer),

@@ -18,10 +18,15 @@ pub(in crate::output) fn status_details(
     let entries = [
         shared::pause_text(instance).map(|text| ("Paused", Yaml::text(&text))),
         with_host.then(|| ("Down", Yaml::text("the guest was shut down with its host"))),
+        crash_cause(instance).map(|cause| ("Crashed", Yaml::text(cause))),
         instance.restart.as_ref().map(|restart| ("Automatic restarts", restarts(restart))),
         shared::recovery_text(instance).map(|text| ("Automatic recovery", Yaml::text(&text))),
     ];
     entries.into_iter().flatten()
+}
+
+fn crash_cause(instance: &InstanceInfo) -> Option<&str> {
+    Some(instance.crash_cause.as_str()).filter(|cause| !cause.is_empty())
 }
 
 fn restarts(restart: &RestartInfo) -> Yaml {
@@ -76,6 +81,7 @@ pub(super) fn members(instance: &InstanceInfo) -> impl Iterator<Item = (String, 
     let members = [
         ("io_error", json!(io_error)),
         ("down_with_host", json!(shared::is_down_with_host(instance))),
+        ("crash_cause", json!(crash_cause(instance))),
         ("restart", json!(restart)),
         ("recovery", json!(shared::recovery_text(instance))),
         ("stats", json!(shared::stats(instance).map(|stats| stats_json(instance, stats)))),

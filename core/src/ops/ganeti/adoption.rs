@@ -188,7 +188,7 @@ pub(super) fn running(cluster: &Cluster, instance: &Instance, guest: &SourceGues
         spec.disks.iter().map(|it| it.id).zip(0_u8..).chain(spec.nics.iter().map(|it| it.id).zip(0..))
     {
         let unit = guest.scsi_ids.get(&id).copied().unwrap_or(rank);
-        layout.devices.insert(id, Placement { boot_rank: rank.into(), unit, vhost: false });
+        layout.devices.insert(id, Placement { boot_rank: rank.into(), unit, ..Placement::default() });
     }
     spec.layout = Some(Box::new(layout));
     spec

@@ -1,7 +1,7 @@
 //! The steps of a live migration. Each disk is shared with the target, or mirrored to it: to its replica, or to a new volume.
 
 use crate::{
-    calls::{Call, MigrationCall, MigrationLimits, MirrorCall, NodeCall, Sync, VolumeCall},
+    calls::{Call, MigrationCall, MigrationLimits, MirrorCall, NodeCall, Standby, Sync, VolumeCall},
     edit::Edit,
     model::{Cluster, CopyState, Instance},
     names::NodeName,
@@ -33,6 +33,7 @@ pub(super) fn plan(
         (cluster.hv_of(before), mirroring::data_address(cluster, target), volumes::kept(before, after));
     let receive = MigrationCall::Receive {
         guest: Box::new(GuestSpec::of(cluster, after)),
+        offer: None,
         ignore_cpu_mismatch,
         peer: source.clone(),
         listen: address,
@@ -43,6 +44,7 @@ pub(super) fn plan(
         peer: target.clone(),
         address,
         port: None,
+        multifd: false,
         sees_disks: mirrored.is_empty(),
         shared: shared.iter().filter(|_| !mirrored.is_empty()).map(|volume| volume.name).collect(),
         limits: MigrationLimits {
@@ -57,9 +59,7 @@ pub(super) fn plan(
     if !shared.is_empty() {
         plan = plan.step(on_shared(source, |volumes| VolumeCall::Share { volumes }), unshare(source));
     }
-    // The guest takes its machine along: what it is to have from its next start on would not take its state.
-    plan = plan
-        .harmless(on(source, MigrationCall::Machine { instance, name: name.clone() }))
+    plan = plan_source(plan, cluster, before, after)
         .step(on(target, receive), plan_parts::guest_stop(after, 0))
         .step(on(source, send), on(source, MigrationCall::Cancel { instance, name: name.clone() }));
     // The mirrors have ended; the volumes are the new guest's now.
@@ -76,6 +76,28 @@ pub(super) fn plan(
     }
     let old = volumes::moved(before, after).into_iter().map(|(old, _)| volumes::remove(source, &old.volume));
     old.fold(plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) }), Plan::cleanup)
+}
+
+/// Asks for the machine that the guest runs on, because the configured one might not take its state. The servers of its
+/// new replicas start too, which shortens the pause.
+fn plan_source(plan: Plan, cluster: &Cluster, before: &Instance, after: &Instance) -> Plan {
+    let new = mirroring::copies(after, |_| true);
+    let machine = |standby| {
+        on(
+            &before.primary,
+            MigrationCall::Machine { instance: before.uuid, name: before.name.clone(), standby },
+        )
+    };
+    match (mirroring::serve(cluster, after, &new), mirroring::release(&new)) {
+        (
+            Some(Call::Node(
+                _,
+                NodeCall::Mirror(MirrorCall::Serve { copies, write_back, peer, listen, guard, .. }),
+            )),
+            Some(release),
+        ) => plan.step(machine(Some(Standby { copies, write_back, peer, listen, guard })), release),
+        _ => plan.harmless(machine(None)),
+    }
 }
 
 /// Resumes the guest on the target, once its new replicas follow or have failed to. `clean` proves them identical.

@@ -29,6 +29,10 @@ pub(in crate::services) fn io_error(guest: &v1::GuestState) -> Option<v1::GuestI
     })
 }
 
+pub(super) fn crash_cause(guest: &v1::GuestState) -> Option<String> {
+    Some(printable(&guest.crash_cause, PHRASE_CHARS_MAX)).filter(|cause| !cause.is_empty())
+}
+
 pub(super) fn disk_io(guest: &v1::GuestState) -> String {
     printable(&guest.disk_io, PHRASE_CHARS_MAX)
 }

@@ -93,14 +93,22 @@ impl RunningGuests {
 
     /// Returns the state of the guest on its primary, up or not; unspecified if that node is not reached or has none.
     pub(crate) fn run_state(&self, instance: &Instance) -> v1::RunState {
-        let said = self.said(instance).iter().find(|said| said.node == instance.primary);
-        let guest = said.and_then(|said| self.known.get(&said.node)?.guests.get(said.index));
-        guest.map_or(v1::RunState::Unspecified, v1::GuestState::state)
+        self.last_report(instance).map_or(v1::RunState::Unspecified, v1::GuestState::state)
+    }
+
+    fn last_report(&self, instance: &Instance) -> Option<&v1::GuestState> {
+        let said = self.said(instance).iter().find(|said| said.node == instance.primary)?;
+        self.known.get(&said.node)?.guests.get(said.index)
     }
 
     /// Returns the I/O error for which the guest is paused.
     pub(crate) fn io_error(&self, instance: &Instance) -> Option<v1::GuestIoError> {
         reports::io_error(self.state(instance)?)
+    }
+
+    /// Returns the reason why its guest has crashed, if the node knows it.
+    pub(crate) fn crash_cause(&self, instance: &Instance) -> Option<String> {
+        reports::crash_cause(self.last_report(instance)?)
     }
 
     /// Decodes the specification of that guest.

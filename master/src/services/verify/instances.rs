@@ -92,7 +92,10 @@ fn status_findings(
         "USER_down" | "paused" => findings.warning("instance", name, VerifyCode::InstanceState, text()),
         "ERROR_down" | "ERROR_crashed" => {
             let with_host = running.run_state(instance) == v1::RunState::HostShutdown;
-            let cause = if with_host { "; it was shut down with its host" } else { "" };
+            let cause = with_host
+                .then(|| "it was shut down with its host".to_owned())
+                .or_else(|| running.crash_cause(instance));
+            let cause = cause.map(|cause| format!("; {cause}")).unwrap_or_default();
             let outlook = restart_text(cluster.be_of(instance).on_failure, restart);
             findings.error(
                 "instance",

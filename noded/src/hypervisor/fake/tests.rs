@@ -43,6 +43,7 @@ fn each_call_may_come_twice() {
         io_error: None,
         stats: None,
         disk_io: None,
+        crash_cause: None,
     };
     for _ in 0..2 {
         fake.start(&bench.guest, &Cancel::default()).unwrap();
@@ -131,6 +132,7 @@ fn a_guest_of_an_older_release_has_no_specification() {
     fake.start(&bench.guest, &Cancel::default()).unwrap();
     let state = RunState::Running;
     let report = GuestReport {
+        crash_cause: None,
         instance,
         state,
         memory_mib: 256,

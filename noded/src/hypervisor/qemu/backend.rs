@@ -240,6 +240,7 @@ impl Hypervisor for Qemu {
                 io_error,
                 stats,
                 disk_io,
+                crash_cause: guest.crash_cause(),
             }
         };
         Ok(self.guests.map(report))

@@ -44,6 +44,8 @@ pub(crate) struct GuestFiles {
     pub(crate) found_paused: PathBuf,
     /// There while the size limit of a disk may be lifted.
     pub(crate) growing: PathBuf,
+    /// Says why QEMU could not continue the guest.
+    pub(crate) crash_cause: PathBuf,
     /// The socket of a capture's NBD server.
     pub(crate) capture: PathBuf,
     pub(crate) log: PathBuf,
@@ -86,6 +88,7 @@ impl GuestFiles {
             powering_off: folder.join("powering_off"),
             found_paused: folder.join("found_paused"),
             growing: folder.join("growing.json"),
+            crash_cause: folder.join("crash_cause"),
             capture: socket("n"),
             log: folder.join("qemu.log"),
             console_log: folder.join("console.log"),

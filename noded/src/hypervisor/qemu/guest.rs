@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     hypervisor::{DiskStats, HypervisorError, NicStats},
-    qmp::{Qmp, command::Command, reply::VmStatus},
+    qmp::{Event, Qmp, command::Command, reply::VmStatus},
 };
 
 /// How long QEMU may take to serve its control socket: it opens the disks before.
@@ -91,6 +91,11 @@ pub(crate) struct Guest {
     pub(super) snapshot_turn: Arc<tokio::sync::Mutex<()>>,
     /// Held while its devices are changed, or compared with its specification.
     pub(super) devices_turn: tokio::sync::Mutex<()>,
+    /// Held by each call that sends it.
+    pub(super) migration_turn: tokio::sync::Mutex<()>,
+    /// When it was last paused or arrived here, in milliseconds since 1970, if this daemon has heard that.
+    paused_at_ms: Mutex<Option<u64>>,
+    crash_cause: Mutex<Option<String>>,
 }
 
 impl Guest {
@@ -106,6 +111,7 @@ impl Guest {
             io_errors: IoErrors::new(record.instance, Arc::clone(&changed)),
             vnc_address: fs::read_to_string(&files.vnc_address).ok().map(|text| text.trim().to_owned()),
             disk_io: disk_io::describe(&files),
+            crash_cause: Mutex::new(fs::read_to_string(&files.crash_cause).ok()),
             sample: Sample::default(),
             agent: AgentClient::new(files.agent.clone()),
             files,
@@ -122,6 +128,8 @@ impl Guest {
             stack_turn: tokio::sync::Mutex::default(),
             snapshot_turn: Arc::default(),
             devices_turn: Default::default(),
+            migration_turn: Default::default(),
+            paused_at_ms: Mutex::default(),
         }
     }
 
@@ -242,6 +250,28 @@ impl Guest {
         if self.state.send_replace(state) != state {
             (self.changed)();
         }
+    }
+
+    /// Notes the start of a pause.
+    pub(super) fn hear_pause(&self, event: &Event) {
+        let has_arrived =
+            event.name == "MIGRATION" && event.data["status"] == "completed" && self.files.incoming.exists();
+        if has_arrived || event.name == "STOP" {
+            *lock(&self.paused_at_ms) = Some(event.at_ms);
+        }
+    }
+
+    pub(super) fn paused_at_ms(&self) -> Option<u64> {
+        *lock(&self.paused_at_ms)
+    }
+
+    pub(super) fn crash_cause(&self) -> Option<String> {
+        lock(&self.crash_cause).clone()
+    }
+
+    pub(super) fn record_crash(&self, cause: &str) {
+        let _only_for_the_next_daemon = fs::write(&self.files.crash_cause, cause);
+        *lock(&self.crash_cause) = Some(cause.to_owned());
     }
 
     pub(super) fn record_end(&self, ended: Ended) {

@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use super::{
+    abandoned,
     argv::{self, Resources, Sockets, StartMode, nics::TapFds},
     disk_io,
     files::{GuestFiles, file_error},
@@ -87,6 +88,7 @@ impl Launcher {
             Task::optional("guest-io-retry").spawn(tasks::idle(retries));
             Task::optional("guest-stats").spawn(stats::watch(Arc::clone(&guest)));
             quiesce::recover(&guest);
+            abandoned::watch(&guest);
         }
         self.guests.insert(Arc::clone(&guest));
         guest
@@ -185,11 +187,12 @@ impl Launcher {
         let mut layout = argv::layout::of(guest);
         let taps = connect_nics(guest, machine.accel, &mut layout, begin, &mut open).await?;
         let resources = Resources { files, sockets, disks, taps, kernel, cdroms, vnc };
-        let arguments = argv::arguments(guest, &machine, &resources, begin);
+        let mut spec = GuestSpec { layout: Some(Box::new(layout)), ..guest.clone() };
+        let arguments = argv::arguments(&spec, &machine, &resources, begin);
         let groups = if machine.accel == Accel::Kvm { probe::kvm_groups() } else { None };
-        let (machine, layout) = (Some(machine), Some(Box::new(layout)));
-        let spec = Some(Arc::new(GuestSpec { machine, layout, ..guest.clone() }));
-        let record = Record { instance, generation: guest.generation, spec, ended: None };
+        spec.machine = Some(machine);
+        let record =
+            Record { instance, generation: guest.generation, spec: Some(Arc::new(spec)), ended: None };
         // Before the process: whatever dies in between, the guest is found.
         record.write(files).map_err(|source| file_error("write", &files.record, source))?;
         let log = program_log::create(&files.log);
@@ -227,7 +230,9 @@ async fn connect_nics(
         }
         let arriving = is_arriving.then(|| argv::layout::placement(layout, nic.id));
         let vhost = argv::nics::vhost(&guest.hv, accel, nic, arriving);
-        let tap = network::connect(guest, index, nic, queues, vhost, routing).await?;
+        let mut tap = network::connect(guest, index, nic, queues, vhost, routing).await?;
+        // The guest has read it already.
+        tap.mtu = arriving.map_or(tap.mtu, |placement| placement.mtu);
         tap.record(nic, layout);
         taps.push(Some(TapFds { queues: pass(tap.queues), vhost: pass(tap.vhost) }));
     }
@@ -277,9 +282,10 @@ pub(super) async fn is_current_generation(
     }
     let client = guest.control().await?;
     let status = status(guest, &client).await?;
-    if status == VmStatus::Shutdown {
+    let has_halted = matches!(status, VmStatus::Shutdown | VmStatus::InternalError | VmStatus::GuestPanicked);
+    if has_halted {
         // Its mirrors are being ended in order.
         let _forced_where_late = timeout(MIRRORS_LIMIT, guest.ended()).await;
     }
-    Ok(!matches!(status, VmStatus::Inmigrate | VmStatus::Shutdown))
+    Ok(!has_halted && status != VmStatus::Inmigrate)
 }

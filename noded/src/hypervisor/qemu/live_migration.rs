@@ -4,7 +4,7 @@
 //! guest is paused before any of it is sent, because TCG misses some of the writes made meanwhile. Then its mirrors are
 //! stopped. Until QEMU has been instructed to continue, any failure leaves the guest on the source. From then on QEMU
 //! decides: the receiver's confirmation that it has everything ends the source's part, and without it the guest
-//! continues to run here.
+//! continues to run here. So does a guest for which the master's instruction does not come (`abandoned`).
 //!
 //! The state needed after a daemon crash is in two files of the guest, `incoming.json` on the target and `sending.json`
 //! on the source. Replicas whose mirrors were stopped count as broken until the guest has left, because they would be
@@ -14,43 +14,41 @@ mod channel;
 mod convergence;
 mod receive;
 mod send;
-mod sending;
 mod switchover;
 mod takeover;
 
 use std::{
-    net::IpAddr,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
-use muster_core::{calls::MigrationLimits, params::Accel};
+use muster_core::calls::{MigrationLimits, MigrationOffer};
+use tokio::time::timeout;
 use uuid::Uuid;
 
-use self::switchover::give_up;
-use super::{guest::Guest, guests::Guests, launch::Launcher, machine};
+use super::{
+    abandoned, cpu_features,
+    guest::State,
+    guests::Guests,
+    launch::Launcher,
+    machine,
+    migration::LOOK_PERIOD,
+    record::Ended,
+    sending::{give_up, refused},
+};
 use crate::{
     cancel::Cancel,
     guest_users::GuestUsers,
-    hypervisor::{Destination, HypervisorError, LiveMigration, StartRequest},
+    hypervisor::{Destination, HypervisorError, LiveMigration, Receiver, Source, StartRequest},
     program_log::tail,
     progress::ProgressFn,
 };
 
 pub(super) use self::receive::{receiver_output, resume};
 
-/// Between two looks at a state that is on its way: short for a guest that stands still meanwhile.
-const LOOK_PERIOD: Duration = Duration::from_millis(50);
-
-/// Whether a guest is paused for the whole transfer. Without KVM it would arrive with old pages.
-fn is_sent_paused(guest: &Guest) -> bool {
-    guest.spec().and_then(|spec| Some(spec.machine.as_ref()?.accel)) != Some(Accel::Kvm)
-}
-
-fn refused(guest: &Guest, why: impl Into<String>) -> HypervisorError {
-    HypervisorError::Move { instance: guest.instance, why: why.into() }
-}
+/// The time for the monitor to notice that a guest whose migration has failed has shut down or crashed.
+const EXIT_LIMIT: Duration = Duration::from_secs(2);
 
 /// QEMU's implementation of [`LiveMigration`].
 pub(super) struct Migrations {
@@ -79,18 +77,36 @@ impl Migrations {
 }
 
 impl LiveMigration for Migrations {
+    fn offer(&self, instance: Uuid, cancel: &Cancel) -> Result<MigrationOffer, HypervisorError> {
+        let guest = self.guests.require_up(instance)?;
+        self.until_told(instance, cancel, async {
+            let client = guest.control().await?;
+            Ok(MigrationOffer {
+                cpu_features: cpu_features::of(&guest, &client).await?,
+                multifd: channel::has_safe_multifd(&guest, &client).await?,
+                ..MigrationOffer::default()
+            })
+        })
+    }
+
     fn receive(
         &self,
         request: &StartRequest,
-        peer: &str,
-        listen: IpAddr,
-        ignore_cpu_mismatch: bool,
+        from: &Source<'_>,
         cancel: &Cancel,
-    ) -> Result<u16, HypervisorError> {
+    ) -> Result<Receiver, HypervisorError> {
         let mut request = request.clone();
-        machine::accept_cpu(&mut request.guest, ignore_cpu_mismatch)?;
+        // A source before 0.3.0 names no features, so the model's name must do.
+        machine::accept_cpu(
+            &mut request.guest,
+            from.ignore_cpu_mismatch || !from.offer.cpu_features.is_empty(),
+        )?;
         // Cancelled in its middle it leaves no guest: it waits for nothing but the start, which is.
-        self.guests.runtime.block_on(self.receive_here(&request, peer, listen, cancel))
+        self.guests.runtime.block_on(self.receive_here(&request, from, cancel))
+    }
+
+    fn arrived_at_ms(&self, instance: Uuid) -> Option<u64> {
+        self.guests.get_up(instance).filter(|guest| guest.files.incoming.exists())?.paused_at_ms()
     }
 
     fn send(
@@ -102,17 +118,28 @@ impl LiveMigration for Migrations {
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
         let guest = self.guests.require_up(instance)?;
+        let turn = self.until_told(instance, cancel, async { Ok(guest.migration_turn.lock().await) })?;
         let sent = self.until_told(instance, cancel, self.send_away(&guest, to, limits, tell));
         if sent.is_err() && !guest.has_ended() {
-            let keeping =
-                self.guests.runtime.block_on(async { give_up(&guest, &*guest.control().await?).await });
-            if let Err(error) = keeping {
-                tracing::warn!(guest = %instance, %error, "a guest whose migration failed may be left paused");
-            }
+            self.guests.runtime.block_on(async {
+                if let Err(error) = async { give_up(&guest, &*guest.control().await?).await }.await {
+                    tracing::warn!(guest = %instance, %error, "a guest whose migration failed is not resumed yet");
+                    let _still_up = timeout(EXIT_LIMIT, guest.ended()).await;
+                } else if guest.has_halted.load(Ordering::SeqCst) {
+                    let _still_up = timeout(EXIT_LIMIT, guest.ended()).await;
+                }
+            });
         }
-        sent.map_err(|error| match guest.has_ended() {
-            true => refused(&guest, format!("its QEMU has exited{}", tail(&guest.files.log))),
-            false => error,
+        drop(turn);
+        let _runtime = self.guests.runtime.enter();
+        abandoned::watch(&guest);
+        sent.map_err(|error| match (guest.state(), guest.crash_cause()) {
+            (_, Some(cause)) => refused(&guest, format!("it has crashed: {cause}")),
+            (State::Ended(Ended::ShutDown), _) => refused(&guest, "it has shut down during the migration"),
+            (State::Ended(Ended::Crashed), _) => {
+                refused(&guest, format!("its QEMU has exited{}", tail(&guest.files.log)))
+            }
+            (State::Unknown | State::Running | State::Paused, _) => error,
         })
     }
 
@@ -137,14 +164,17 @@ impl LiveMigration for Migrations {
         self.guests.runtime.block_on(self.abort_pull(instance, monitor))
     }
 
-    fn finish(&self, instance: Uuid, _cancel: &Cancel) -> Result<(), HypervisorError> {
-        let Some(guest) = self.guests.get(instance) else { return Ok(()) };
+    fn finish(&self, instance: Uuid, _cancel: &Cancel) -> Result<Option<u64>, HypervisorError> {
+        let Some(guest) = self.guests.get(instance) else { return Ok(None) };
         // Once it is told to go nothing may break it off: it has limits of its own.
         self.guests.runtime.block_on(self.finish_here(&guest))
     }
 
     fn cancel(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError> {
         let Some(guest) = self.guests.get_up(instance) else { return Ok(()) };
-        self.until_told(instance, cancel, async { give_up(&guest, &*guest.control().await?).await })
+        self.until_told(instance, cancel, async {
+            let _turn = guest.migration_turn.lock().await;
+            give_up(&guest, &*guest.control().await?).await
+        })
     }
 }

@@ -1,8 +1,9 @@
 //! The limits of a migration, its progress as reported by QEMU, and the leftovers of one that failed.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use muster_core::calls::MigrationLimits;
+use tokio::{sync::broadcast::Receiver, time::timeout};
 
 use super::{
     files::{file_error, gone},
@@ -12,12 +13,14 @@ use super::{
 use crate::{
     hypervisor::HypervisorError,
     qmp::{
-        Qmp,
+        Event, Qmp,
         command::{self, Command},
         reply::{MigrationInfo, MigrationStatus, VmStatus},
     },
 };
 
+/// Between two looks at a migration.
+pub(super) const LOOK_PERIOD: Duration = Duration::from_millis(50);
 /// QEMU's default for the longest pause.
 const DOWNTIME_DEFAULT_MS: u32 = 300;
 /// A bandwidth that no network reaches. QEMU's default is 128 MiB/s.
@@ -46,6 +49,8 @@ pub(super) enum Stage {
     Ready,
     /// The last of it is sent.
     Leaving,
+    /// It is being given up.
+    Ending,
     /// It was given up, or it failed.
     Over,
     /// The receiver has it.
@@ -75,7 +80,7 @@ impl Migration {
             MigrationStatus::PreSwitchover => Stage::Ready,
             MigrationStatus::Completed => Stage::Completed,
             MigrationStatus::Failed | MigrationStatus::Cancelled => Stage::Over,
-            // Also while it is being given up: that is over soon.
+            MigrationStatus::Cancelling | MigrationStatus::Failing => Stage::Ending,
             MigrationStatus::Other => Stage::Leaving,
         };
         Migration {
@@ -99,6 +104,12 @@ impl Migration {
         }
         Ok(migration)
     }
+}
+
+/// Waits until a migration's status changes, or for a short period. A paused guest must not wait for the next poll.
+pub(super) async fn next_look(events: &mut Receiver<Event>) {
+    let changed = async { while events.recv().await.is_ok_and(|event| event.name != "MIGRATION") {} };
+    let _or_polled = timeout(LOOK_PERIOD, changed).await;
 }
 
 /// Refuses a guest that is being sent or has been sent, and removes what a failed migration has left.
@@ -129,7 +140,8 @@ mod tests {
             (json!({ "status": "active" }), Stage::Going),
             (json!({ "status": "pre-switchover" }), Stage::Ready),
             (json!({ "status": "device" }), Stage::Leaving),
-            (json!({ "status": "cancelling" }), Stage::Leaving),
+            (json!({ "status": "cancelling" }), Stage::Ending),
+            (json!({ "status": "failing" }), Stage::Ending),
             (json!({ "status": "cancelled" }), Stage::Over),
             (json!({ "status": "failed" }), Stage::Over),
             (json!({ "status": "completed" }), Stage::Completed),

@@ -10,10 +10,12 @@
 //! - [`stack`], [`graph`] and [`block_jobs`] read and change a guest's block layer.
 //! - [`guests`] lists the guests. A [`guest`] has a [`run_state`], [`io_errors`] and [`replicas`].
 
+mod abandoned;
 mod agent;
 mod argv;
 mod backend;
 mod block_jobs;
+mod cpu_features;
 mod disk_io;
 mod disk_key;
 mod disk_move;
@@ -24,6 +26,7 @@ mod graph;
 mod guest;
 mod guest_agents;
 mod guests;
+mod host_cpu;
 mod host_shutdown;
 mod hotplug;
 mod io_errors;
@@ -46,6 +49,7 @@ mod replicas;
 mod resume;
 mod run_state;
 mod screen;
+mod sending;
 mod shutdown;
 mod snapshot;
 mod stack;
@@ -55,3 +59,4 @@ mod volumes;
 
 pub(super) use self::backend::Qemu;
 pub use self::{agent::parse_agent_interfaces, quiesce::thaw_guard_main};
+pub(crate) use self::{host_cpu::watch_host_cpu, mirror::configure_replica_timeout};

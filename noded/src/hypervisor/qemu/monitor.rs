@@ -1,7 +1,8 @@
 //! Monitors a running guest: one task holds its control connection and reports its state changes.
 //!
 //! A guest that shuts itself down waits in the state `shutdown` (see `argv`). Its exit is then recorded and QEMU is
-//! requested to quit; or, if the guest is to reboot, it is reset and resumed.
+//! requested to quit; or, if the guest is to reboot, it is reset and resumed. A guest that QEMU has stopped for good, as
+//! after an internal error of KVM, ends in the same way and counts as crashed.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -36,8 +37,8 @@ use crate::{
 
 /// Between two tries to connect to a QEMU that lives and does not answer.
 const CONNECT_AGAIN: Duration = Duration::from_millis(50);
-/// Between two looks whether a QEMU that was told to quit is gone: mostly it is at the first.
-const GONE_AGAIN: Duration = Duration::from_millis(20);
+/// Between two looks whether a QEMU that was told to quit is gone. A migrating guest waits for that.
+const GONE_AGAIN: Duration = Duration::from_millis(5);
 /// How often the guest's logs are looked at. A guest under the translator writes some MiB in this time.
 const TRIM_PERIOD: Duration = Duration::from_secs(10);
 
@@ -109,14 +110,11 @@ async fn listen(guest: &Guest, client: &Arc<Qmp>, events: &mut Receiver<Event>) 
                     guest.set_state(State::Paused);
                 }
             },
-            VmStatus::Shutdown => {
-                guest.has_halted.store(true, Ordering::SeqCst);
-                guest.mirrors.end_in_order(guest, client).await;
-                // Before the end itself: a daemon that comes later finds the one or the other.
-                guest.record_end(Ended::ShutDown);
-                client.run(command::quit()).await?;
-                return Ok(Ended::ShutDown);
+            VmStatus::Shutdown => return end(guest, client, None).await,
+            VmStatus::InternalError => {
+                return end(guest, client, Some("KVM reported an internal error")).await;
             }
+            VmStatus::GuestPanicked => return end(guest, client, Some("its kernel panicked")).await,
             VmStatus::Paused
             | VmStatus::Prelaunch
             | VmStatus::Inmigrate
@@ -146,6 +144,21 @@ async fn listen(guest: &Guest, client: &Arc<Qmp>, events: &mut Receiver<Event>) 
     }
 }
 
+/// Ends the QEMU of a guest that has shut down, or has crashed for this reason and cannot continue.
+async fn end(guest: &Guest, client: &Qmp, crash: Option<&'static str>) -> Result<Ended, QmpError> {
+    let ended = if crash.is_some() { Ended::Crashed } else { Ended::ShutDown };
+    if let Some(cause) = crash {
+        tracing::error!(guest = %guest.instance, cause, "a guest has crashed");
+        guest.record_crash(cause);
+    }
+    guest.has_halted.store(true, Ordering::SeqCst);
+    guest.mirrors.end_in_order(guest, client).await;
+    // Before the end itself: a daemon that comes later finds the one or the other.
+    guest.record_end(ended);
+    client.run(command::quit()).await?;
+    Ok(ended)
+}
+
 /// Waits until the guest's state may have changed, and trims its logs meanwhile.
 async fn next_change(
     guest: &Guest,
@@ -165,6 +178,7 @@ async fn next_change(
         match event {
             Ok(event) => {
                 guest.mirrors.hear(guest, &event);
+                guest.hear_pause(&event);
                 if io_errors::is_pause_event(&event) {
                     return Change::IoError;
                 }

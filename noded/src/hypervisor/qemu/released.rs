@@ -92,7 +92,7 @@ pub(super) async fn pin_machine_type(guest: &Guest, client: &Qmp) -> Result<(), 
     if !guest.spec().is_some_and(|spec| spec.machine.as_ref().is_some_and(is_alias)) {
         return Ok(());
     }
-    let class = client.run(command::qom_get("/machine", "type")).await?;
+    let class: String = client.run(command::qom_get("/machine", "type")).await?;
     if let Some(machine_type) = class.strip_suffix("-machine") {
         guest.pin_machine_type(machine_type);
     }
@@ -153,6 +153,7 @@ fn reconstruct(
         nics: nic(old, arguments, nic_slot).into_iter().collect(),
         tags: Default::default(),
         path_roots: Vec::new(),
+        vm_generation_id: None,
         machine: machine(arguments),
         layout: None,
         cloud_init: Default::default(),

@@ -226,6 +226,8 @@ impl RunControl {
                 | VmStatus::Inmigrate
                 | VmStatus::Suspended
                 | VmStatus::Shutdown
+                | VmStatus::InternalError
+                | VmStatus::GuestPanicked
                 | VmStatus::Other => false,
             };
             if resumes {

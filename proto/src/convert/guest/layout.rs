@@ -14,11 +14,12 @@ use crate::{
 const PLACEMENTS_MAX: usize = 128;
 
 pub(super) fn write(Layout { devices, io_ports, taps: _ }: Layout) -> v1::GuestLayout {
-    let placement = |(uuid, Placement { boot_rank, unit, vhost }): (uuid::Uuid, _)| v1::GuestPlacement {
+    let placement = |(uuid, Placement { boot_rank, unit, vhost, mtu }): (uuid::Uuid, _)| v1::GuestPlacement {
         uuid: uuid.to_string(),
         boot_rank: boot_rank.into(),
         unit: unit.into(),
         vhost,
+        mtu: mtu.map(Into::into),
     };
     v1::GuestLayout {
         devices: devices.into_iter().map(placement).collect(),
@@ -34,11 +35,12 @@ pub(super) fn read(v1::GuestLayout { devices, io_ports }: v1::GuestLayout) -> Re
     fields::count("guest.layout.devices", devices.len(), PLACEMENTS_MAX, "expected at most 128")?;
     fields::count("guest.layout.io_ports", io_ports.len(), PORTS_MAX.into(), "expected at most 32")?;
     let mut layout = Layout::default();
-    for v1::GuestPlacement { uuid, boot_rank, unit, vhost } in devices {
+    for v1::GuestPlacement { uuid, boot_rank, unit, vhost, mtu } in devices {
         let boot_rank = number("guest.layout.devices.boot_rank", boot_rank)?;
         let unit = number("guest.layout.devices.unit", unit)?;
         let uuid = fields::uuid("guest.layout.devices.uuid", &uuid)?;
-        layout.devices.insert(uuid, Placement { boot_rank, unit, vhost });
+        let mtu = mtu.map(|mtu| number("guest.layout.devices.mtu", mtu)).transpose()?;
+        layout.devices.insert(uuid, Placement { boot_rank, unit, vhost, mtu });
     }
     for port in io_ports {
         layout.io_ports.insert(number("guest.layout.io_ports", port)?);

@@ -18,12 +18,12 @@ pub(in super::super) fn of(guest: &GuestSpec) -> Layout {
     }
     let mut layout = Layout { io_ports: pci::io_ports(guest), ..Layout::default() };
     for ((disk, _), unit) in disks::attached(guest).zip(0..=u8::MAX) {
-        layout.devices.insert(disk.id, Placement { boot_rank: unit.into(), unit, vhost: false });
+        layout.devices.insert(disk.id, Placement { boot_rank: unit.into(), unit, ..Placement::default() });
     }
     let mut networks = 0..=u8::MAX;
     for (nic, boot_rank) in guest.nics.iter().zip(0..=u16::MAX) {
         let unit = if is_user(nic) { networks.next().unwrap_or_default() } else { 0 };
-        layout.devices.insert(nic.id, Placement { boot_rank, unit, vhost: false });
+        layout.devices.insert(nic.id, Placement { boot_rank, unit, ..Placement::default() });
     }
     layout
 }
@@ -67,7 +67,7 @@ pub(in super::super) fn with_disk(guest: &GuestSpec, disk: Uuid) -> Result<Layou
     let unit = earlier.into_iter().chain(0..=u8::MAX).find(|unit| !taken.contains(unit));
     let unit = unit.ok_or(HotplugError::Exhausted("SCSI IDs"))?;
     let boot_rank = boot_rank(guest, &mut layout, disk, guest.disks.iter().map(|disk| disk.id))?;
-    layout.devices.insert(disk, Placement { boot_rank, unit, vhost: false });
+    layout.devices.insert(disk, Placement { boot_rank, unit, ..Placement::default() });
     Ok(layout)
 }
 
@@ -81,6 +81,6 @@ pub(in super::super) fn with_nic(guest: &GuestSpec, nic: &NicSpec) -> Result<Lay
         None => 0,
     };
     let boot_rank = boot_rank(guest, &mut layout, nic.id, guest.nics.iter().map(|nic| nic.id))?;
-    layout.devices.insert(nic.id, Placement { boot_rank, unit, vhost: false });
+    layout.devices.insert(nic.id, Placement { boot_rank, unit, ..Placement::default() });
     Ok(layout)
 }

@@ -31,6 +31,8 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         cpu_type: _,
         // It decides whether `resources` has a socket for the agent.
         use_guest_agent: _,
+        // Resolved into `guest.vm_generation_id`.
+        vmgenid: _,
         // firmware.rs
         firmware: _,
         // media.rs
@@ -89,6 +91,9 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
     line.option("-action", format!("shutdown=pause,reboot={}", reboot_action(*reboot_behavior)));
     line.option("-pidfile", text(&resources.files.pid));
     monitors(line, resources.sockets);
+    if let Some(id) = guest.vm_generation_id {
+        line.json("-device", &json!({ "driver": "vmgenid", "guid": id }));
+    }
     if *serial_console {
         console(line, resources);
     }

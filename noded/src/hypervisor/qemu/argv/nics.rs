@@ -134,6 +134,9 @@ pub(in super::super) fn device(
         // One for each direction of each queue, one for the control queue and one for configuration changes.
         device["vectors"] = json!(2 * queues + 2);
     }
+    if let Some(mtu) = placement.mtu.filter(|_| guest.hv.nic_type == NicType::Paravirtual) {
+        device["host_mtu"] = json!(mtu);
+    }
     if let Some(bootindex) = boot::nic_index(guest, placement.boot_rank) {
         device["bootindex"] = json!(bootindex);
     }

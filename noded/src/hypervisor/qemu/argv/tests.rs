@@ -322,8 +322,8 @@ fn no_two_devices_share_an_address() {
 
 #[test]
 fn every_switch_and_choice_changes_the_command_line() {
-    // Both are resolved into `Machine` before.
-    let is_tested = |name: &str| !["accel", "kvm_flag"].contains(&name);
+    // They are resolved into `Machine` and `vm_generation_id` before.
+    let is_tested = |name: &str| !["accel", "kvm_flag", "vmgenid"].contains(&name);
     let base = bridged("disk_type=scsi-hd cdrom2_image_path=/2 cdrom_disk_type=ide vga=std");
     for (def, current) in base.hv.entries().filter(|(def, _)| is_tested(def.name)) {
         let values = match def.kind {

@@ -135,6 +135,8 @@ impl IoErrors {
             | VmStatus::Inmigrate
             | VmStatus::Suspended
             | VmStatus::Shutdown
+            | VmStatus::InternalError
+            | VmStatus::GuestPanicked
             | VmStatus::Other => reported,
         };
         self.set(found.clone());

@@ -23,6 +23,11 @@ use crate::{
 /// QEMU, whose return path reads the session in a second thread. NBD connections have one thread, and keep the faster AES.
 const TLS_PRIORITY: &str = "NORMAL:-CIPHER-ALL:+CHACHA20-POLY1305";
 
+/// Each connection has a thread that encrypts. Both ends must use the same number, so it can never change.
+const MULTIFD_CHANNELS: u8 = 4;
+/// The first major version that ends the TLS sessions of multifd's connections in order.
+const MULTIFD_QEMU_MIN: u32 = 10;
+
 impl Migrations {
     /// Makes credentials out of the node's certificate as it is now.
     pub(super) async fn make_credentials(
@@ -51,9 +56,25 @@ pub(super) async fn renew_object(
 }
 
 /// Sets the capabilities that both sides need: a pause before the switchover, and the receiver's confirmation.
-pub(super) async fn set_capabilities(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
-    let capabilities = ["events", "pause-before-switchover", "return-path"].map(Capability::on);
-    ask(guest, client, command::migrate_set_capabilities(&capabilities)).await
+pub(super) async fn set_capabilities(
+    guest: &Guest,
+    client: &Qmp,
+    multifd: bool,
+) -> Result<(), HypervisorError> {
+    // QEMU keeps the setting of the last migration.
+    let states =
+        [("events", true), ("pause-before-switchover", true), ("return-path", true), ("multifd", multifd)];
+    let capabilities = states.map(|(name, state)| Capability::new(name, state));
+    ask(guest, client, command::migrate_set_capabilities(&capabilities)).await?;
+    if multifd {
+        ask(guest, client, command::migrate_set_channels(MULTIFD_CHANNELS)).await?;
+    }
+    Ok(())
+}
+
+/// Whether a guest's process, which may be older than the installed QEMU, can use several connections.
+pub(super) async fn has_safe_multifd(guest: &Guest, client: &Qmp) -> Result<bool, HypervisorError> {
+    Ok(ask(guest, client, command::query_version()).await?.qemu.major >= MULTIFD_QEMU_MIN)
 }
 
 pub(super) fn uri(address: IpAddr, port: u16) -> String {

@@ -1,21 +1,22 @@
 //! The target's side of a migration: starts a guest that awaits its state, and resumes it.
 
-use std::{fs, net::IpAddr, sync::Arc, time::Duration};
+use std::{fs, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use super::{
     LOOK_PERIOD, Migrations,
-    channel::{port, renew_object, set_capabilities, uri},
+    channel::{has_safe_multifd, port, renew_object, set_capabilities, uri},
     refused,
 };
 use crate::{
     cancel::Cancel,
     hypervisor::{
-        HypervisorError, StartRequest,
+        HypervisorError, Receiver, Source, StartRequest,
         qemu::{
             argv::StartMode,
+            cpu_features,
             files::{file_error, gone},
             guest::{Guest, ask, status},
             record::{read_record, write_record},
@@ -23,9 +24,10 @@ use crate::{
             shutdown,
         },
     },
+    network::check_mtus,
     program_log::{last_lines, tail},
     qmp::{
-        command,
+        Qmp, command,
         objects::{self, End},
         reply::VmStatus,
     },
@@ -69,6 +71,8 @@ pub(crate) async fn resume(guest: &Guest) -> Result<(), HypervisorError> {
             | VmStatus::IoError
             | VmStatus::Suspended
             | VmStatus::Shutdown
+            | VmStatus::InternalError
+            | VmStatus::GuestPanicked
             | VmStatus::Other => {
                 super::takeover::check_sender(guest).await?;
                 guest.run_state.resume(&client).await?;
@@ -127,35 +131,73 @@ impl Migrations {
     pub(super) async fn receive_here(
         &self,
         request: &StartRequest,
-        peer: &str,
-        listen: IpAddr,
+        from: &Source<'_>,
         cancel: &Cancel,
-    ) -> Result<u16, HypervisorError> {
+    ) -> Result<Receiver, HypervisorError> {
+        let mut waiting = None;
         if let Some(guest) = self.guests.get(request.guest.uuid) {
-            if let Some(port) = Self::awaits(&guest, peer).await? {
-                return Ok(port);
+            match Self::awaits(&guest, from.peer).await? {
+                Some(port) => waiting = Some((guest, Some(port))),
+                None => shutdown::remove(&self.guests, &guest).await?,
             }
-            shutdown::remove(&self.guests, &guest).await?;
         }
-        let guest = self.launch_receiver(request, peer, cancel).await?;
-        let error = match self.listen(&guest, peer, listen).await {
-            Ok(port) => return Ok(port),
-            Err(error) => muster_host::error_chain(&error),
+        let (guest, port) = match waiting {
+            Some(waiting) => waiting,
+            None => (self.launch_receiver(request, from.peer, cancel).await?, None),
         };
-        let words = format!("{error}{}", tail(&guest.files.log));
+        let error = match self.prepare(&guest, from, port).await {
+            Ok(receiver) => return Ok(receiver),
+            Err(error @ HypervisorError::Move { .. }) => error,
+            Err(error) => {
+                let words = format!("{}{}", muster_host::error_chain(&error), tail(&guest.files.log));
+                HypervisorError::Start { instance: guest.instance, words }
+            }
+        };
         shutdown::remove(&self.guests, &guest).await?;
-        Err(HypervisorError::Start { instance: guest.instance, words })
+        Err(error)
     }
 
-    async fn listen(&self, guest: &Guest, peer: &str, listen: IpAddr) -> Result<u16, HypervisorError> {
+    /// Checks a receiver's CPU, and has it listen unless it has a port.
+    async fn prepare(
+        &self,
+        guest: &Guest,
+        from: &Source<'_>,
+        port: Option<u16>,
+    ) -> Result<Receiver, HypervisorError> {
         let client = guest.control().await?;
-        self.make_credentials(guest, &client, CREDENTIALS_IN, End::Server).await?;
-        renew_object(guest, &client, PEERS, objects::only_peer(PEERS, peer)).await?;
-        set_capabilities(guest, &client).await?;
-        ask(guest, &client, command::migrate_set_tls_server(CREDENTIALS_IN, PEERS)).await?;
+        let missing = cpu_features::missing(guest, &client, &from.offer.cpu_features).await?;
+        let lack = format!("this node lacks CPU features that the guest has: {}", missing.join(", "));
+        if !missing.is_empty() && !from.ignore_cpu_mismatch {
+            let advice = "fail it over, or use --ignore-cpu-mismatch if none of its programs uses them";
+            return Err(refused(guest, format!("{lack}; {advice}")));
+        }
+        let warning = (!missing.is_empty()).then(|| format!("{lack}; programs that use them will crash"));
+        let multifd = from.offer.multifd && has_safe_multifd(guest, &client).await?;
+        let port = match port {
+            Some(port) => port,
+            None => self.listen(guest, &client, from, multifd).await?,
+        };
+        Ok(Receiver {
+            port,
+            multifd,
+            warnings: warning.into_iter().chain(guest.spec().iter().flat_map(|it| check_mtus(it))).collect(),
+        })
+    }
+
+    async fn listen(
+        &self,
+        guest: &Guest,
+        client: &Qmp,
+        from: &Source<'_>,
+        multifd: bool,
+    ) -> Result<u16, HypervisorError> {
+        self.make_credentials(guest, client, CREDENTIALS_IN, End::Server).await?;
+        renew_object(guest, client, PEERS, objects::only_peer(PEERS, from.peer)).await?;
+        set_capabilities(guest, client, multifd).await?;
+        ask(guest, client, command::migrate_set_tls_server(CREDENTIALS_IN, PEERS)).await?;
         // The kernel chooses a free port.
-        ask(guest, &client, command::migrate_incoming(&uri(listen, 0))).await?;
-        let told = ask(guest, &client, command::query_migrate()).await?;
+        ask(guest, client, command::migrate_incoming(&uri(from.listen, 0))).await?;
+        let told = ask(guest, client, command::query_migrate()).await?;
         let unknown = || format!("QEMU did not report the port that it listens on: {told:?}");
         port(&told).ok_or_else(|| refused(guest, unknown()))
     }

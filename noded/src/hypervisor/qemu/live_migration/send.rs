@@ -4,25 +4,24 @@ use std::time::Duration;
 
 use muster_core::calls::MigrationLimits;
 use muster_proto::v1::{CopyKind, CopyProgress};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{
-    LOOK_PERIOD, Migrations,
+    Migrations,
     channel::{set_capabilities, uri},
     convergence::{Convergence, diverges},
-    is_sent_paused, refused,
-    sending::Sending,
-    switchover::give_up,
 };
 use crate::{
     hypervisor::{
         Destination, HypervisorError,
         qemu::{
+            abandoned::MASTER_LIMIT,
             block_jobs, graph,
             guest::{Guest, ask},
-            migration::{self, Migration, Stage},
+            migration::{self, Migration, Stage, next_look},
             mirror, quiesce,
             run_state::Reason,
+            sending::{Sending, give_up, is_sent_paused, refused},
         },
     },
     progress::{Progress, ProgressFn},
@@ -73,9 +72,10 @@ impl Migrations {
             guest.run_state.pause(client, announced).await?;
         }
         self.make_credentials(guest, client, CREDENTIALS_OUT, End::Client).await?;
-        set_capabilities(guest, client).await?;
+        set_capabilities(guest, client, to.multifd).await?;
         // It converges, at the price of a slow guest.
-        ask(guest, client, command::migrate_set_capabilities(&[Capability::on("auto-converge")])).await?;
+        ask(guest, client, command::migrate_set_capabilities(&[Capability::new("auto-converge", true)]))
+            .await?;
         ask(guest, client, command::migrate_set_tls_client(CREDENTIALS_OUT, &to.peer)).await?;
         ask(guest, client, command::migrate(&uri(to.address, to.port))).await
     }
@@ -93,7 +93,7 @@ impl Migrations {
         match Migration::look(guest, &client).await?.stage {
             Stage::Going | Stage::Ready if known.is_some() => {}
             Stage::Leaving | Stage::Completed => return Err(refused(guest, "it has already been migrated")),
-            Stage::Going | Stage::Ready => {
+            Stage::Going | Stage::Ready | Stage::Ending => {
                 give_up(guest, &client).await?;
                 self.begin(guest, &client, to).await?;
             }
@@ -112,7 +112,7 @@ impl Migrations {
             copy: None,
         });
         let disks = mirrored(guest, &client, to).await?;
-        let ended = if disks == 0 { Vec::new() } else { mirror::end_mirrors_of(guest).await? };
+        let ended = if disks == 0 { Vec::new() } else { mirror::end_mirrors_of(guest, MASTER_LIMIT).await? };
         if ended.len() < disks {
             return Err(refused(
                 guest,
@@ -142,13 +142,16 @@ pub(super) async fn follow(
     tell: ProgressFn<'_>,
 ) -> Result<(), HypervisorError> {
     let started = Instant::now();
-    let mut convergence = Convergence::default();
+    let (mut convergence, mut events) = (Convergence::default(), client.events());
     let (mut sent_before, mut advanced, mut reported) = (0, started, None::<Instant>);
     loop {
+        let asked = Instant::now();
         let now = Migration::look(guest, client).await?;
+        // QEMU sends nothing while it flushes.
+        advanced += asked.elapsed().saturating_sub(REPORT_PERIOD);
         match now.stage {
             stage if stage == goal => return Ok(()),
-            Stage::Going => {}
+            Stage::Going | Stage::Ending => {}
             Stage::Leaving if goal == Stage::Completed => {}
             Stage::Over => return Err(refused(guest, format!("the migration failed: {}", now.words))),
             Stage::None | Stage::Ready | Stage::Leaving | Stage::Completed => {
@@ -178,6 +181,6 @@ pub(super) async fn follow(
             };
             tell(Progress::of_copy(copy, now.sent / started.elapsed().as_secs().max(1)));
         }
-        sleep(LOOK_PERIOD).await;
+        next_look(&mut events).await;
     }
 }

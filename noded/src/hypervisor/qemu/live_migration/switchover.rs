@@ -1,32 +1,41 @@
-//! The end of a migration on its source: the guest is handed over, or the migration is canceled and it continues here.
+//! The end of a migration on its source: the guest is handed over, or it continues here if that fails.
 
 use std::time::Duration;
 
-use muster_host::error_chain;
-use tokio::time::{Instant, sleep, timeout};
+use muster_host::{error_chain, wall_clock_ms};
+use tokio::time::{Instant, timeout_at};
 
-use super::{LOOK_PERIOD, Migrations, is_sent_paused, refused, sending::Sending};
+use super::Migrations;
 use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            guest::{Guest, ask, status},
-            migration::{Migration, Stage},
-            run_state::Reason,
+            abandoned::MASTER_LIMIT,
+            guest::{Guest, ask},
+            migration::{Migration, Stage, next_look},
+            sending::{CANCEL_LIMIT, Sending, cut, go_on, refused},
             shutdown,
         },
     },
-    qmp::{Qmp, command, reply::VmStatus},
+    qmp::{Qmp, QmpError, command},
 };
 
 /// How long the last of the state may take, beyond the pause that `migration_downtime` allows.
 const FINISH_LIMIT: Duration = Duration::from_secs(60);
-/// How long QEMU may take to give up sending; half of it is for doing so by itself.
-const CANCEL_LIMIT: Duration = Duration::from_secs(10);
 
 impl Migrations {
-    pub(super) async fn finish_here(&self, guest: &Guest) -> Result<(), HypervisorError> {
+    /// Returns the length of the pause until the target had the guest.
+    pub(super) async fn finish_here(&self, guest: &Guest) -> Result<Option<u64>, HypervisorError> {
+        let _turn = guest.migration_turn.lock().await;
         let known = Sending::read(&guest.files)?;
+        if known.is_none() && !guest.has_ended() {
+            let seconds = MASTER_LIMIT.as_secs();
+            let why = format!(
+                "it continues to run on this node: its state was not sent, or the master did not continue the \
+                 migration within {seconds} s"
+            );
+            return Err(refused(guest, why));
+        }
         let is_gone = known.as_ref().is_some_and(|known| known.gone);
         let Some(sending) = known.filter(|known| known.ended.is_some() && (known.gone || !guest.has_ended()))
         else {
@@ -39,8 +48,9 @@ impl Migrations {
             let client = guest.control().await?;
             complete(guest, &client, sending.ran).await?;
         }
+        let paused_ms = guest.paused_at_ms().and_then(|since| wall_clock_ms().checked_sub(since));
         self.remove_source(guest, sending).await;
-        Ok(())
+        Ok(paused_ms)
     }
 
     /// Ends the QEMU of a guest that has left, and records the replicas that are identical to its disks. It only logs its
@@ -66,31 +76,37 @@ impl Migrations {
 
 /// Has the last of a guest sent, and waits until the receiver has it; where it never does, the guest goes on here if it ran.
 async fn complete(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), HypervisorError> {
+    let mut events = client.events();
     let parameters = ask(guest, client, command::query_migrate_parameters()).await?;
     let limit = FINISH_LIMIT + Duration::from_millis(parameters.downtime_limit);
     let mut deadline = Instant::now() + limit;
     let (mut is_told, mut is_cut) = (false, false);
     loop {
-        let (stage, words) = match Migration::look(guest, client).await {
-            Ok(now) => (now.stage, now.words),
+        let (stage, words) = match timeout_at(deadline, Migration::look(guest, client)).await {
+            Ok(Ok(now)) => (now.stage, now.words),
+            Ok(Err(error)) if guest.has_ended() => return Err(error),
             // QEMU answers nothing while it sends the last of the state, and may yet complete the migration.
-            Err(_) if !guest.has_ended() => (Stage::Leaving, String::new()),
-            Err(error) => return Err(error),
+            Ok(Err(_)) | Err(_) => (Stage::Leaving, String::new()),
         };
         match stage {
             Stage::Completed => return Ok(()),
             Stage::Ready if !is_told => {
                 is_told = true;
-                ask(guest, client, command::migrate_continue()).await?;
+                // Without an answer it may have continued all the same.
+                if let Err(error @ QmpError::Refused { .. }) = client.run(command::migrate_continue()).await {
+                    return Err(guest.control_error(&error));
+                }
             }
-            Stage::Ready | Stage::Leaving if Instant::now() < deadline => sleep(LOOK_PERIOD).await,
-            Stage::Ready | Stage::Leaving if !is_cut => {
+            Stage::Ready | Stage::Leaving | Stage::Ending if Instant::now() < deadline => {
+                next_look(&mut events).await;
+            }
+            Stage::Ready | Stage::Leaving | Stage::Ending if !is_cut => {
                 // Cut off it fails, unless the receiver has said that it has everything.
                 cut(client).await;
                 is_cut = true;
                 deadline = Instant::now() + CANCEL_LIMIT;
             }
-            Stage::Ready | Stage::Leaving => {
+            Stage::Ready | Stage::Leaving | Stage::Ending => {
                 let seconds = (limit + CANCEL_LIMIT).as_secs();
                 let why = format!("the migration has not completed after {seconds} s and cannot be canceled");
                 return Err(refused(guest, why));
@@ -105,56 +121,4 @@ async fn complete(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), Hypervis
             Stage::None | Stage::Going => return Err(refused(guest, "its state was not sent")),
         }
     }
-}
-
-/// A guest that was not sent in the end goes on here: mostly by itself, but not one that was stopped before.
-async fn go_on(guest: &Guest, client: &Qmp, ran: bool) -> Result<(), HypervisorError> {
-    // If the migration has sent no `stop`, someone else has.
-    if ran && (is_sent_paused(guest) || status(guest, client).await? != VmStatus::Paused) {
-        guest.run_state.release(client, Reason::Migration).await
-    } else {
-        guest.run_state.withdraw(&[Reason::Migration]).await
-    }
-}
-
-/// Cuts a migration's connection, also one that hangs.
-async fn cut(client: &Qmp) {
-    if let Err(error) = client.run_out_of_band(command::yank_migration()).await {
-        tracing::debug!(%error, "a migration has no connection to close");
-    }
-}
-
-/// Gives up sending; the guest goes on here.
-pub(super) async fn give_up(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
-    let instance = guest.instance;
-    let known = Sending::read(&guest.files)?;
-    let over = async {
-        loop {
-            match Migration::look(guest, client).await?.stage {
-                Stage::None | Stage::Over => return Ok(()),
-                Stage::Completed => {
-                    return Err(refused(guest, "it has already been migrated to the other node"));
-                }
-                Stage::Going | Stage::Ready | Stage::Leaving => sleep(LOOK_PERIOD).await,
-            }
-        }
-    };
-    tokio::pin!(over);
-    if Migration::look(guest, client).await?.stage != Stage::None {
-        ask(guest, client, command::migrate_cancel()).await?;
-    }
-    let given_up = match timeout(CANCEL_LIMIT / 2, &mut over).await {
-        Ok(given_up) => given_up,
-        Err(_) => {
-            cut(client).await;
-            let silent = |_| HypervisorError::Control {
-                instance,
-                words: "its migration cannot be canceled".to_owned(),
-            };
-            timeout(CANCEL_LIMIT / 2, over).await.map_err(silent)?
-        }
-    };
-    given_up?;
-    go_on(guest, client, known.is_some_and(|known| known.ran)).await?;
-    Sending::forget(&guest.files)
 }

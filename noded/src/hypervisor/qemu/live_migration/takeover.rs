@@ -84,6 +84,15 @@ async fn set_capabilities(guest: &Guest, client: &Qmp, wanted: &[&str]) -> Resul
     ask(guest, client, command::migrate_set_capabilities(&all)).await
 }
 
+async fn uses_kvm(sender: &Qmp) -> Result<bool, QmpError> {
+    match sender.run(command::query_kvm()).await {
+        Err(QmpError::Refused { .. }) => {
+            Ok(sender.run(command::query_accelerators()).await?.enabled == "kvm")
+        }
+        answer => Ok(answer?.enabled),
+    }
+}
+
 async fn settle(
     guest: &Guest,
     is_done: impl AsyncFn() -> Result<bool, HypervisorError>,
@@ -160,8 +169,8 @@ impl Migrations {
         let balloon = sender.run(command::query_balloon()).await.ok();
         let ballooned = balloon.map(|it| it.actual >> 20).filter(|mib| *mib < memory_mib);
         let mut actual = request.guest.clone();
-        let kvm = sender.run(command::query_kvm()).await.map_err(failed)?;
-        actual.hv.kvm_flag = Some(if kvm.enabled { KvmFlag::Enabled } else { KvmFlag::Disabled });
+        actual.hv.kvm_flag =
+            Some(if uses_kvm(&sender).await.map_err(failed)? { KvmFlag::Enabled } else { KvmFlag::Disabled });
         request.guest.machine = Some(self.launcher.machine_types.resolve(&self.users, &actual).await?);
         let guest = self.launch_receiver(&request, "Ganeti", cancel).await?;
         write_record(&guest.files.sender, &Sender::at(monitor))
@@ -214,5 +223,22 @@ impl Migrations {
             }
         }
         self.guests.forget(instance)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::qmp::mock;
+
+    #[tokio::test]
+    async fn a_qemu_without_query_kvm_names_its_accelerator() {
+        let answer = |name: &str| match name {
+            "query-kvm" => (0, json!({ "error": { "class": "CommandNotFound", "desc": "not found" } })),
+            _ => (0, json!({ "return": { "enabled": "kvm", "present": ["kvm", "tcg"] } })),
+        };
+        assert!(uses_kvm(&mock::connect(answer).await).await.unwrap());
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use muster_core::{
-    calls::{MirrorLink, MirrorStatus, Sync},
+    calls::{MigrationOffer, MirrorLink, MirrorStatus, Sync},
     recovery::{GuardReport, Permit},
 };
 use tokio::time::{sleep, timeout};
@@ -136,6 +136,16 @@ impl Mirrors for Mirroring {
             }
             mirrored
         })
+    }
+
+    fn connect_early(
+        &self,
+        instance: Uuid,
+        peer: &str,
+        offer: &MigrationOffer,
+    ) -> Result<(), HypervisorError> {
+        let guest = self.guests.require_up(instance)?;
+        self.guests.runtime.block_on(self.connect_to_standby(&guest, peer, offer))
     }
 
     fn end_mirrors(&self, instance: Uuid, copies: &[Uuid]) -> Result<(), HypervisorError> {

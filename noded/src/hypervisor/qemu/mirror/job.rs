@@ -32,6 +32,8 @@ use crate::{
 
 /// Between two looks at a job that is ending.
 const LOOK_PERIOD: Duration = Duration::from_millis(20);
+/// The same for one that is about to end, while a migrating guest waits.
+const OVER_PERIOD: Duration = Duration::from_millis(3);
 /// How long a mirror that is in sync may take to end; then its peer is taken to hang.
 const END_LIMIT: Duration = Duration::from_secs(4);
 /// How long a job may take to end once its connection was cut.
@@ -146,13 +148,13 @@ pub(super) fn parse(jobs: &[BlockJob], id: &str) -> Job {
     }
 }
 
-/// Connects to a replica that has no connection yet, and returns its size in bytes.
+/// Connects to a replica that has no connection yet.
 pub(super) async fn connect(
     guest: &Guest,
     client: &Qmp,
     copy: Uuid,
     peer: &Peer<'_>,
-) -> Result<u64, HypervisorError> {
+) -> Result<(), HypervisorError> {
     let names = Names::of(copy);
     let credentials = objects::credentials(&names.credentials, peer.certificates, End::Client);
     ask(guest, client, command::object_add(credentials)).await?;
@@ -166,7 +168,7 @@ pub(super) async fn connect(
     {
         tracing::warn!(%copy, %error, "cannot filter a mirror's connection; the guest may hang if the replica's server exits");
     }
-    graph::size(guest, client, &names.node).await
+    Ok(())
 }
 
 /// Returns the size of a mirror's chunks for a disk of so many bytes.
@@ -237,6 +239,7 @@ pub(super) async fn end(
 ) -> Result<bool, HypervisorError> {
     let names = Names::of(copy);
     lock(&guest.mirrors.rotations).remove(&copy);
+    lock(&guest.mirrors.connected).remove(&copy);
     let task = lock(&guest.mirrors.resyncs).remove(&copy);
     if let Some(task) = task.filter(|task| !task.is_finished()) {
         task.abort();
@@ -314,7 +317,7 @@ async fn over(guest: &Guest, client: &Qmp, id: &str, limit: Duration) -> Result<
             Job::Copying { .. } | Job::Ready { .. } => None,
         })
     };
-    Ok(block_jobs::wait(guest, client, id, LOOK_PERIOD, Limit::Total(limit), check).await? == Some(true))
+    Ok(block_jobs::wait(guest, client, id, OVER_PERIOD, Limit::Total(limit), check).await? == Some(true))
 }
 
 async fn dismiss(guest: &Guest, client: &Qmp, id: &str) -> Result<(), HypervisorError> {

@@ -23,7 +23,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::sync::MutexGuard;
+use tokio::{sync::MutexGuard, time::timeout};
 use uuid::Uuid;
 
 use self::{
@@ -42,6 +42,7 @@ use crate::{
     qmp::{Event, Qmp},
 };
 
+pub(crate) use self::watch::configure_replica_timeout;
 pub(super) use self::watch::watch;
 
 /// How long a look may take; longer, and QEMU waits for a peer.
@@ -244,13 +245,17 @@ async fn disk_node(guest: &Guest, client: &Qmp, disk: Option<Uuid>) -> Result<Di
     found.ok_or_else(|| refused(instance, format!("it is running without disk {disk}")))
 }
 
-/// Ends the mirrors of a guest that stands still because it moves; as [`GuestMirrors::end_all`].
-pub(super) async fn end_mirrors_of(guest: &Guest) -> Result<Vec<Uuid>, HypervisorError> {
+/// Ends the mirrors of a guest that stands still because it moves; as [`GuestMirrors::end_all`]. Waits for degrade permits
+/// up to a limit.
+pub(super) async fn end_mirrors_of(guest: &Guest, limit: Duration) -> Result<Vec<Uuid>, HypervisorError> {
     let client = guest.control().await?;
     // QEMU resumes the guest by itself if the migration fails from here on.
     let copies: Vec<Uuid> =
         guest.mirrors.records.going(guest.instance).into_iter().map(|(copy, _)| copy).collect();
-    guest.mirrors.end_all(guest, &client, guest.mirrors.turn_to_end(guest, &copies).await?).await
+    let turn = timeout(limit, guest.mirrors.turn_to_end(guest, &copies)).await.map_err(|_| {
+        refused(guest.instance, format!("the masters granted no degrade permit within {} s", limit.as_secs()))
+    })?;
+    guest.mirrors.end_all(guest, &client, turn?).await
 }
 
 /// Ends the mirrors of one volume and forgets its replicas.

@@ -2,7 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use muster_core::calls::{MirrorLink, ResyncOffer, Sync};
+use muster_core::calls::{MigrationOffer, MirrorLink, ResyncOffer, Sync};
+use muster_host::lock;
 use muster_proto::transport::DataPeer;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
@@ -17,7 +18,7 @@ use crate::{
     hypervisor::{
         HypervisorError, MirrorTarget,
         qemu::{
-            graph::DiskNode,
+            graph::{self, DiskNode},
             guest::{Guest, status},
             replicas::{CopyRecord, Status, refused},
         },
@@ -38,6 +39,28 @@ fn is_firmware_store(guest: &Guest, disk: &DiskNode) -> bool {
 }
 
 impl Mirroring {
+    /// Opens the connections of a guest's future mirrors. No job uses them yet, and their servers refuse writes.
+    pub(super) async fn connect_to_standby(
+        &self,
+        guest: &Guest,
+        name: &str,
+        offer: &MigrationOffer,
+    ) -> Result<(), HypervisorError> {
+        let Some(address) = offer.standby_address else { return Ok(()) };
+        let (client, _turn) = (guest.control().await?, guest.mirrors.turn.lock().await);
+        let certificates =
+            self.volumes.users.certificates(guest.instance, &self.certificates, &guest.files.folder)?;
+        for &(copy, port) in &offer.standby_ports {
+            if !lock(&guest.mirrors.connected).contains_key(&copy) && greets((address, port).into()).await {
+                let peer =
+                    Peer { name, address, port, certificates: &certificates, holds_writes: offer.is_guarded };
+                job::connect(guest, &client, copy, &peer).await?;
+                lock(&guest.mirrors.connected).insert(copy, (address, port, offer.is_guarded));
+            }
+        }
+        Ok(())
+    }
+
     async fn begin_all(
         &self,
         guest: &Arc<Guest>,
@@ -76,17 +99,12 @@ impl Mirroring {
                     "it is already running, so its replicas may no longer be identical to its disks",
                 ));
             }
-            // QEMU would wait for its greeting without a limit, and the guest with it.
-            if !greets((target.address, port).into()).await {
-                let words = format!("{} did not respond in time on the port of replica {copy}", target.peer);
-                return Err(refused(instance, words));
-            }
-            if target.sync != Sync::Same {
-                self.records.guards.release(instance, &[*copy]).await?;
-            }
-            // What a broken attempt left.
-            job::end(guest, client, &node, *copy).await?;
             let holds_writes = target.guard.is_some();
+            let early = lock(&guest.mirrors.connected).remove(copy).filter(|_| target.sync == Sync::Same);
+            let is_connected = early == Some((target.address, port, holds_writes));
+            if !is_connected {
+                self.clear_for_connection(guest, client, target, (*copy, port), &node).await?;
+            }
             let peer = Peer {
                 name: &target.peer,
                 address: target.address,
@@ -94,9 +112,29 @@ impl Mirroring {
                 certificates: &certificates,
                 holds_writes,
             };
-            self.begin_one(guest, client, target, link, &node, &peer).await?;
+            self.begin_one(guest, client, target, link, &node, (&peer, is_connected)).await?;
         }
         Ok(())
+    }
+
+    async fn clear_for_connection(
+        &self,
+        guest: &Guest,
+        client: &Qmp,
+        target: &MirrorTarget,
+        (copy, port): (Uuid, u16),
+        node: &DiskNode,
+    ) -> Result<(), HypervisorError> {
+        // QEMU would wait for its greeting without a limit, and the guest with it.
+        if !greets((target.address, port).into()).await {
+            let words = format!("{} did not respond in time on the port of replica {copy}", target.peer);
+            return Err(refused(guest.instance, words));
+        }
+        if target.sync != Sync::Same {
+            self.records.guards.release(guest.instance, &[copy]).await?;
+        }
+        // What a broken attempt left.
+        job::end(guest, client, node, copy).await.map(drop)
     }
 
     async fn begin_one(
@@ -106,7 +144,7 @@ impl Mirroring {
         target: &MirrorTarget,
         link: &MirrorLink,
         node: &DiskNode,
-        peer: &Peer<'_>,
+        (peer, is_connected): (&Peer<'_>, bool),
     ) -> Result<(), HypervisorError> {
         let (&MirrorLink { disk, copy, .. }, instance) = (link, guest.instance);
         // The replica of a variable store is written back, so it may lose what it has acknowledged.
@@ -121,7 +159,10 @@ impl Mirroring {
             copy,
             CopyRecord { at: Some(at), guard: target.guard, ..CopyRecord::new(instance, Some(disk), status) },
         )?;
-        let bytes = job::connect(guest, client, copy, peer).await?;
+        if !is_connected {
+            job::connect(guest, client, copy, peer).await?;
+        }
+        let bytes = graph::size(guest, client, &Names::of(copy).node).await?;
         self.match_replica_size(guest, client, node, disk, bytes).await?;
         let Some((lineage, port)) = resync else {
             bitmaps::reset(guest, client, node, copy, offer.map(|offer| offer.lineage)).await?;

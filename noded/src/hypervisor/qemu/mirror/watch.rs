@@ -6,7 +6,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
-    sync::Arc,
+    num::NonZeroU32,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
     time::Duration,
 };
 
@@ -39,6 +43,14 @@ pub(super) const COPYING_HANG_LIMIT: Duration = Duration::from_secs(30);
 /// daemon or QEMU that stood still, and nobody knows what the peer did.
 const GAP_MAX: Duration = Duration::from_millis(1200);
 
+/// The setting `replica_timeout_s`, which lengthens [`HANG_LIMIT`]; 0 without one.
+static TIMEOUT_S: AtomicU32 = AtomicU32::new(0);
+
+/// Applies the setting when the daemon starts or reloads.
+pub(crate) fn configure_replica_timeout(seconds: Option<NonZeroU32>) {
+    TIMEOUT_S.store(seconds.map_or(0, NonZeroU32::get), Ordering::Relaxed);
+}
+
 /// One observation of an active mirror.
 #[derive(Debug, Clone)]
 pub(super) struct ObservedMirror {
@@ -51,10 +63,11 @@ pub(super) struct ObservedMirror {
 
 impl ObservedMirror {
     fn hang_limit(&self) -> Duration {
+        let limit = HANG_LIMIT.max(Duration::from_secs(TIMEOUT_S.load(Ordering::Relaxed).into()));
         match self.known.status {
-            Status::Syncing | Status::Resyncing => COPYING_HANG_LIMIT,
+            Status::Syncing | Status::Resyncing => COPYING_HANG_LIMIT.max(limit),
             Status::Ready | Status::Broken | Status::Clean => {
-                HANG_LIMIT + Duration::from_millis(self.total.saturating_sub(self.done) / BYTES_PER_MS)
+                limit + Duration::from_millis(self.total.saturating_sub(self.done) / BYTES_PER_MS)
             }
         }
     }

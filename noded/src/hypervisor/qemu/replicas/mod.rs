@@ -6,6 +6,7 @@ mod records;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     sync::{Arc, Mutex, atomic::AtomicU64},
     time::Duration,
 };
@@ -50,11 +51,13 @@ pub(super) struct GuestMirrors {
     pub(super) leases: Mutex<Leases>,
     pub(super) rotations: Mutex<BTreeMap<Uuid, Rotation>>,
     pub(super) resyncs: Mutex<BTreeMap<Uuid, AbortHandle>>,
+    /// The replicas that have a connection and no mirror yet: the server, and whether writes wait for it.
+    pub(super) connected: Mutex<BTreeMap<Uuid, (IpAddr, u16, bool)>>,
 }
 
 impl GuestMirrors {
     pub(super) fn new(records: Arc<Records>) -> Self {
-        let (turn, made_up, left, failed, leases, rotations, resyncs) = Default::default();
+        let (turn, made_up, left, failed, leases, rotations, resyncs, connected) = Default::default();
         GuestMirrors {
             records,
             turn,
@@ -65,6 +68,7 @@ impl GuestMirrors {
             leases,
             rotations,
             resyncs,
+            connected,
         }
     }
 }
