@@ -14846,6 +14846,9 @@ pub struct MigrateMachine {
     pub name: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub standby: ::core::option::Option<MigrateStandby>,
+    /// As in MigrateSend.
+    #[prost(uint32, tag = "4")]
+    pub bandwidth_mib_s: u32,
 }
 /// The source's volumes that become replicas. Their servers start now, and accept no write until CopiesServe.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -55,6 +55,9 @@ pub enum MigrationCall {
         name: InstanceName,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         standby: Option<Standby>,
+        /// As in [`MigrationLimits`]. It decides whether several connections are offered.
+        #[serde(default)]
+        bandwidth_mib_s: u32,
     },
     /// Makes a guest that waits for the state of another; the output has its port. Once it has the state it is paused.
     Receive {

@@ -22,8 +22,9 @@ pub(super) fn perform(
     Task { tell, cancel }: Task<'_>,
 ) -> Result<Output, String> {
     match call {
-        MigrationCall::Machine { instance, standby, .. } => {
-            describe(on, *instance, standby.as_ref(), cancel).map_err(|error| error_chain(&error))
+        MigrationCall::Machine { instance, standby, bandwidth_mib_s, .. } => {
+            describe(on, *instance, standby.as_ref(), *bandwidth_mib_s, cancel)
+                .map_err(|error| error_chain(&error))
         }
         MigrationCall::Receive { guest, offer, ignore_cpu_mismatch, peer, listen } => {
             let (none, ignore_cpu_mismatch) = (MigrationOffer::default(), *ignore_cpu_mismatch);
@@ -69,6 +70,7 @@ fn describe(
     on: &Node,
     instance: Uuid,
     standby: Option<&Standby>,
+    bandwidth_mib_s: u32,
     cancel: &Cancel,
 ) -> Result<Output, HypervisorError> {
     let (guests, _) = on.hypervisors.states();
@@ -78,7 +80,8 @@ fn describe(
         .ok_or(HypervisorError::NotRunning(instance))?
         .spec
         .map(|spec| Box::new(GuestSpec::clone(&spec)));
-    let mut offer = moves(on, instance).ok().map(|moves| moves.offer(instance, cancel)).transpose()?;
+    let mut offer =
+        moves(on, instance).ok().map(|moves| moves.offer(instance, bandwidth_mib_s, cancel)).transpose()?;
     if let Some((offer, standby)) = offer.as_mut().zip(standby) {
         offer.standby_ports = on.serving.stand_by(standby);
         (offer.standby_address, offer.is_guarded) = (Some(standby.listen), standby.guard.is_some());

@@ -246,7 +246,12 @@ pub struct Receiver {
 /// ```
 pub trait LiveMigration {
     /// Describes a running guest for the target, without the servers on standby.
-    fn offer(&self, instance: Uuid, cancel: &Cancel) -> Result<MigrationOffer, HypervisorError>;
+    fn offer(
+        &self,
+        instance: Uuid,
+        bandwidth_mib_s: u32,
+        cancel: &Cancel,
+    ) -> Result<MigrationOffer, HypervisorError>;
 
     /// Makes a guest that awaits the state of another, which only the host of that name may send; gives its port. Its disks
     /// are left alone until the state has come, and may be served meanwhile. A repeated call gives the port again; one that

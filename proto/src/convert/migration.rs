@@ -78,7 +78,7 @@ impl Field for MigrationOffer {
 
 variants! {
     MigrationCall, call: migration_call::Call;
-    Machine(MigrateMachine) { instance = instance_uuid, name, standby }
+    Machine(MigrateMachine) { instance = instance_uuid, name, standby, bandwidth_mib_s }
     Receive(MigrateReceive) { guest, offer, ignore_cpu_mismatch, peer, listen = listen_ip }
     Send(MigrateSend) {
         instance = instance_uuid, name, peer, address = ip, port as optional_port, multifd, sees_disks,

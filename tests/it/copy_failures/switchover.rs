@@ -119,7 +119,7 @@ mod labs {
     }
 
     #[test]
-    fn multifd_is_used_only_between_two_processes_of_qemu_10() {
+    fn multifd_needs_two_processes_of_qemu_10_and_no_low_bandwidth_limit() {
         if !has_qemu_7() || !rustix::process::geteuid().is_root() {
             return not_run("migrations between QEMU 7.2 and 10: these need Debian 12 and root");
         }
@@ -128,8 +128,12 @@ mod labs {
         cluster.ok("cluster modify -H machine_version=pc-q35-7.2");
         site.add_guest(MIRRORED).write_extents();
         let mut records = 0;
-        for (node, multifd) in [(3, true), (2, false), (3, false)] {
-            if node == 2 {
+        for (node, bandwidth, multifd) in
+            [(3, 0, true), (2, 100, false), (3, 200, true), (2, 1000, false), (3, 0, false)]
+        {
+            cluster.ok(&format!("cluster modify -H migration_bandwidth={bandwidth}"));
+            // From here on, node2 has QEMU 7.2.
+            if bandwidth == 1000 {
                 restart_node(cluster, 2, "true");
             }
             cluster.ok("instance migrate -f web1").does_not_say("stale");

@@ -81,11 +81,17 @@ pub(super) fn plan(
 /// Asks for the machine that the guest runs on, because the configured one might not take its state. The servers of its
 /// new replicas start too, which shortens the pause.
 fn plan_source(plan: Plan, cluster: &Cluster, before: &Instance, after: &Instance) -> Plan {
-    let new = mirroring::copies(after, |_| true);
+    let (new, bandwidth_mib_s) =
+        (mirroring::copies(after, |_| true), cluster.hv_of(before).migration_bandwidth.0);
     let machine = |standby| {
         on(
             &before.primary,
-            MigrationCall::Machine { instance: before.uuid, name: before.name.clone(), standby },
+            MigrationCall::Machine {
+                instance: before.uuid,
+                name: before.name.clone(),
+                standby,
+                bandwidth_mib_s,
+            },
         )
     };
     match (mirroring::serve(cluster, after, &new), mirroring::release(&new)) {

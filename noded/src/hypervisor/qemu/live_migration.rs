@@ -49,6 +49,9 @@ pub(super) use self::receive::{receiver_output, resume};
 
 /// The time for the monitor to notice that a guest whose migration has failed has shut down or crashed.
 const EXIT_LIMIT: Duration = Duration::from_secs(2);
+/// The lowest bandwidth limit with which multifd is used. Its connections send 512 KiB at a time, and QEMU checks the limit
+/// ten times a second, so it can be exceeded by 20 MiB/s. One core suffices below this.
+const MULTIFD_MIB_S_MIN: u32 = 200;
 
 /// QEMU's implementation of [`LiveMigration`].
 pub(super) struct Migrations {
@@ -77,13 +80,19 @@ impl Migrations {
 }
 
 impl LiveMigration for Migrations {
-    fn offer(&self, instance: Uuid, cancel: &Cancel) -> Result<MigrationOffer, HypervisorError> {
+    fn offer(
+        &self,
+        instance: Uuid,
+        bandwidth_mib_s: u32,
+        cancel: &Cancel,
+    ) -> Result<MigrationOffer, HypervisorError> {
         let guest = self.guests.require_up(instance)?;
         self.until_told(instance, cancel, async {
             let client = guest.control().await?;
             Ok(MigrationOffer {
                 cpu_features: cpu_features::of(&guest, &client).await?,
-                multifd: channel::has_safe_multifd(&guest, &client).await?,
+                multifd: !(1..MULTIFD_MIB_S_MIN).contains(&bandwidth_mib_s)
+                    && channel::has_safe_multifd(&guest, &client).await?,
                 ..MigrationOffer::default()
             })
         })

@@ -155,8 +155,13 @@ fn what_protocol_2_cannot_express_is_named() {
         unsupported_call(&NodeCall::DiskClose { instance, name: name.clone(), disk: instance }).is_some()
     );
     assert!(
-        unsupported_call(&NodeCall::Migration(MigrationCall::Machine { instance, name, standby: None }))
-            .is_some()
+        unsupported_call(&NodeCall::Migration(MigrationCall::Machine {
+            instance,
+            name,
+            standby: None,
+            bandwidth_mib_s: 0
+        }))
+        .is_some()
     );
     let image = |name: &str| unsupported_image(&Image::Export { export: instance, name: name.to_owned() });
     assert_eq!((image("sdb.raw").is_some(), image("sdc.raw").is_some()), (false, true));
