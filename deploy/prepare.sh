@@ -5,6 +5,7 @@
 #   deploy/prepare.sh package  and Debian's packaging tools
 #   deploy/prepare.sh qemu     and what real guests need
 #   deploy/prepare.sh tests    and what the tests need, real guests included
+#   deploy/prepare.sh kvm      and the tools that build the hosts with KVM
 #   deploy/prepare.sh labs     and what the labs need; for root, also a full Debian guest
 set -eu
 cd "$(dirname "$0")/.."
@@ -38,13 +39,14 @@ if [ "$purpose" = install ]; then
     exit 0
 fi
 
-labs='' packaging=''
+labs='' packaging='' hosts=''
 case $purpose in
 '' | qemu | tests) ;;
 package) purpose='' packaging=1 ;;
+kvm) purpose=tests packaging=1 hosts=1 ;;
 labs) purpose=tests labs=1 packaging=1 ;;
 *)
-    echo "usage: deploy/prepare.sh [package|qemu|tests|labs]" >&2
+    echo "usage: deploy/prepare.sh [package|qemu|tests|kvm|labs]" >&2
     exit 2
     ;;
 esac
@@ -94,6 +96,7 @@ need() {
     done
 }
 if [ -n "$packaging" ]; then need build-essential debhelper help2man; fi
+if [ -n "$hosts" ]; then need mmdebstrap e2fsprogs; fi
 if [ -n "$labs" ]; then
     # For tests/guest/debian.sh, and for the scripts of ganeti-instance-debootstrap, which is unpacked with udevadm.
     # The host of tests/guest/lab.sh boots this machine's systemd.

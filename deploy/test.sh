@@ -3,15 +3,16 @@
 #
 #   deploy/test.sh          the lints, and every feature at least once
 #   deploy/test.sh --labs   the slow variations, in modules named `labs`, and a full Debian guest
-#   deploy/test.sh --long   both, with full counts where a test repeats something, and the modules named `long`
+#   deploy/test.sh --kvm    the modules named `kvm`, on two emulated Debian 13 hosts with KVM; needs root
+#   deploy/test.sh --long   all three, with full counts where a test repeats something, and the modules named `long`
 set -eu
 cd "$(dirname "$0")/.."
 
 case "${1-}" in
-'' | --labs) ;;
+'' | --labs | --kvm) ;;
 --long) export MUSTER_TEST_LONG=1 ;;
 *)
-    echo "usage: deploy/test.sh [--labs|--long]" >&2
+    echo "usage: deploy/test.sh [--labs|--kvm|--long]" >&2
     exit 2
     ;;
 esac
@@ -20,8 +21,10 @@ esac
 if [ -z "${MUSTER_NOT_RUN-}" ]; then
     MUSTER_NOT_RUN=$(mktemp)
     export MUSTER_NOT_RUN
-    trap 'rm -f "$MUSTER_NOT_RUN"' EXIT
+    own_list=$MUSTER_NOT_RUN
 fi
+trap 'rm -f "${own_list-}"; [ -z "${has_hosts-}" ] || tests/guest/kvm_lab.sh down' EXIT
+trap 'exit 1' HUP INT TERM
 
 not_run() {
     if [ "$MUSTER_NOT_RUN" = fail ]; then
@@ -37,7 +40,11 @@ step() {
 }
 
 step "test dependencies"
-if [ $# = 0 ]; then deploy/prepare.sh tests; else deploy/prepare.sh labs; fi
+case "${1-}" in
+'') deploy/prepare.sh tests ;;
+--kvm) deploy/prepare.sh kvm ;;
+*) deploy/prepare.sh labs ;;
+esac
 
 step "format"
 cargo fmt --all --check
@@ -69,30 +76,46 @@ fi
 
 step "tiers"
 tests/tiers.sh check
-case "${1-}" in
-'') selection=$(tests/tiers.sh first) ;;
---labs) selection=$(tests/tiers.sh labs) ;;
---long) selection= ;;
-esac
+failed=
+run_tests() {
+    if cargo nextest --version >/dev/null 2>&1; then
+        cargo nextest run --workspace -- "$@" || failed=1
+        echo "The slowest tests, in seconds:"
+        sed -n 's/.*<testcase name="\([^"]*\)" classname="\([^"]*\)".* time="\([^"]*\)".*/\3 \2 \1/p' \
+            "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml" | sort -rn | head -n 20
+        flaky=$(awk -F'"' '/<testcase /{name = $2} /<flakyFailure/{print "- " name}' \
+            "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml" | sort -u)
+        if [ -n "$flaky" ]; then
+            echo "These tests failed, and passed when retried:"
+            echo "$flaky"
+        fi
+    else
+        # As with nextest (.config/nextest.toml): most tests wait rather than compute, and one that fails does not hide others.
+        RUST_TEST_THREADS="${RUST_TEST_THREADS:-6}" cargo test --workspace --no-fail-fast -- "$@" || failed=1
+    fi
+}
 
 step "unit tests, laws, black-box suite"
-failed=
-if cargo nextest --version >/dev/null 2>&1; then
-    cargo nextest run --workspace -- $selection || failed=1
-    echo "The slowest tests, in seconds:"
-    sed -n 's/.*<testcase name="\([^"]*\)" classname="\([^"]*\)".* time="\([^"]*\)".*/\3 \2 \1/p' \
-        "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml" | sort -rn | head -n 20
-    flaky=$(awk -F'"' '/<testcase /{name = $2} /<flakyFailure/{print "- " name}' \
-        "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml" | sort -u)
-    if [ -n "$flaky" ]; then
-        echo "These tests failed, and passed when retried:"
-        echo "$flaky"
+case "${1-}" in
+'') run_tests $(tests/tiers.sh first) ;;
+--labs) run_tests $(tests/tiers.sh labs) ;;
+--long) run_tests --skip $(tests/tiers.sh kvm) ;;
+esac
+# Alone, because other tests would starve the emulated hosts.
+if [ "${1-}" = --kvm ] || [ "${1-}" = --long ]; then
+    step "hosts with KVM"
+    if [ "$(id -u)" = 0 ]; then
+        has_hosts=1
+        tests/guest/kvm_lab.sh build
+        tests/guest/kvm_lab.sh down
+        tests/guest/kvm_lab.sh up
+        run_tests $(tests/tiers.sh kvm)
+        tests/guest/kvm_lab.sh down
+    else
+        not_run "hosts with KVM: these need root"
     fi
-else
-    # As with nextest (.config/nextest.toml): most tests wait rather than compute, and one that fails does not hide others.
-    RUST_TEST_THREADS="${RUST_TEST_THREADS:-6}" cargo test --workspace --no-fail-fast -- $selection || failed=1
 fi
-if [ $# -gt 0 ]; then
+if [ "${1-}" = --labs ] || [ "${1-}" = --long ]; then
     step "quickstart with a cloud image"
     if [ "$(id -u)" = 0 ]; then
         tests/quickstart-image.sh || failed=1

@@ -64,6 +64,7 @@ mod progress;
 mod python;
 mod qemu;
 mod queue;
+mod real_hosts;
 mod recovery;
 mod rehearse;
 mod reload;

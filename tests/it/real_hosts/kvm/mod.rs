@@ -1,0 +1,5 @@
+//! The tier of `deploy/test.sh --kvm`. Only node1's CPU has the SHA instructions.
+
+mod devices;
+mod failures;
+mod migration;
