@@ -39,8 +39,8 @@ pub enum GuestCommand {
         #[arg(long, value_name = "DURATION", default_value = "120s", value_parser = parse_timeout)]
         timeout: Duration,
         /// Add this much to the timeout for each running guest, because they share the host's disks.
-        #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_timeout)]
-        per_guest: Duration,
+        #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
+        per_guest: Option<Duration>,
     },
     /// Accept guests again after `stop-guests`.
     AllowGuests,
@@ -57,7 +57,7 @@ impl Subcommands for GuestCommand {
         let runtime = Runtime::new()?;
         let ended = match self {
             GuestCommand::StopGuests { timeout, per_guest } => {
-                let more = per_guest.saturating_mul(running_guests(config));
+                let more = per_guest.unwrap_or_default().saturating_mul(running_guests(config));
                 runtime.block_on(stop(config, timeout.saturating_add(more).min(TIMEOUT_MAX)))
             }
             GuestCommand::AllowGuests => runtime.block_on(allow(config)),

@@ -151,7 +151,7 @@ mod labs {
         let marker = folder(&cluster, 2, "web1").join("rebooting");
         wait_for("the reboot has begun", || marker.exists());
 
-        let command = start(noded(&cluster, 2, "stop-guests --timeout 0s --per-guest 1h"), "");
+        let command = start(noded(&cluster, 2, "stop-guests --timeout 1s --per-guest 1h"), "");
         reboot.finish().exits(1).says(&["interrupted, because this node's host is shutting down"]);
         last_words(&cluster, "web1", "killall -CONT dd\n");
         command.finish().exits(0).says(&["paused1: forced off, because it was paused", "web1: shut down"]);
