@@ -86,12 +86,13 @@ mod labs {
         let begun = Instant::now();
         cluster.ok("instance remove -f large1").does_not_say("timed out");
         println!("removed 128 GiB in {:?}", begun.elapsed());
-        cluster.ok("instance add -t rbd -n node1 -s 16M -m 32M -o none web1");
+        cluster.ok("instance add -t rbd -n node1 -s 16M -m 32M -o none --no-start web1");
 
-        sh("ceph osd set-full-ratio 0.00001");
+        // An OSD raises each ratio to the one before it.
+        sh("for level in nearfull backfillfull full; do ceph osd set-$level-ratio 0.00001; done");
         wait_for("verify reports it", || cluster.gnt("cluster verify").stdout.contains("marked it as full"));
         cluster.gnt("instance add -t rbd -n node1 -s 16M -m 32M -o none web2").exits(1).says(&["pool ceph"]);
-        cluster.ok("instance remove -f --shutdown-timeout 0 web1").does_not_say("warning");
+        cluster.ok("instance remove -f web1").does_not_say("warning");
         assert_eq!(sh("rbd ls muster; rados -p muster ls | grep muster_clients || true"), "");
     }
 
