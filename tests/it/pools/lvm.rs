@@ -65,6 +65,15 @@ fn labels(cluster: &Cluster) {
     cluster.ok("instance remove -f web1");
 }
 
+/// Configures LVM to put its errors into its reports, as that of Debian 13 does by default.
+fn errors(cluster: &Cluster) {
+    sh("echo 'log { report_command_log = 1 }' >>/etc/lvm/lvmlocal.conf");
+    assert!(sh("vgs --reportformat json vg0 2>&1 || true").contains("log_seq_num"));
+    let added = cluster.gnt("storage add missing lvm vg=vg0").exits(1);
+    added.says(&[r#"Volume group "vg0" not found"#]).does_not_say("log_seq_num");
+    sh("sed -i '$d' /etc/lvm/lvmlocal.conf");
+}
+
 fn ownership_and_space(cluster: &Cluster) {
     let add = |flags| cluster.gnt(&format!("instance add -t plain -n node1 -o none --no-start {flags} web1"));
     add("--ignore-capacity -s 1G").exits(1).says(&["space in pool muster", "insufficient free space"]);
@@ -97,6 +106,7 @@ mod labs {
         let cluster = Cluster::with(&["--nodes", "2", "--hypervisor", "qemu"]);
         cluster.ok("cluster modify --accel tcg --vg-name muster");
         cluster.ok("storage add thin lvm vg=muster thinpool=pool devices=/dev/ubda");
+        errors(&cluster);
         labels(&cluster);
         mirror(&cluster);
         ownership_and_space(&cluster);
