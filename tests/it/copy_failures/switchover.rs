@@ -12,7 +12,7 @@ use super::{
 use crate::{
     backups::settle,
     cluster::wait_for,
-    guests::{machines, pid, processes_on},
+    guests::{has_status, machines, pid, processes_on},
     node_programs::{has_qemu_7, restart_node},
     tools::not_run,
 };
@@ -98,6 +98,42 @@ mod labs {
             site.cluster.devcluster(&["kill", "node2"]).exits(0);
             site.cluster.devcluster(&["start", "node2"]).exits(0);
         });
+    }
+
+    #[test]
+    fn the_last_pass_may_take_as_long_as_the_downtime_allows() {
+        let site = Site::new(Variant::Plain);
+        let (cluster, mut guest) = (&site.cluster, site.add_guest(MIRRORED));
+        guest.write_extents();
+        // Most of the memory is left for the last pass.
+        cluster.ok("cluster modify -H migration_bandwidth=1,migration_downtime=600000");
+        let job = reach_switchover(&site, &mut guest);
+        drop(guest);
+        let target = pid(cluster, 3, "web1");
+        kill_process(target, Signal::STOP).unwrap();
+        wait_for("the last pass", || {
+            cluster.ok(&format!("job info {job}")).stdout.contains("finish sending")
+        });
+        // The length of the fault: more than two monitor commands may take.
+        thread::sleep(Duration::from_secs(25));
+        kill_process(target, Signal::CONT).unwrap();
+        assert!(settle(cluster, job), "{}", cluster.gnt(&format!("job info {job}")));
+        site.assert_intact(&mut Guest::connect(cluster, 3, 0));
+    }
+
+    #[test]
+    fn a_guest_that_powers_off_in_a_migration_is_named_as_the_cause() {
+        let site = Site::new(Variant::Plain);
+        let (cluster, mut guest) = (&site.cluster, site.add_guest(MIRRORED));
+        cluster.ok("cluster modify -H migration_bandwidth=1");
+        let migration = cluster.begin("instance migrate -f web1");
+        wait_for("it is sent", || guest.monitor.execute("query-migrate", json!({}))["status"] == "active");
+        // It runs, as under KVM, and requests ACPI's state S5.
+        guest.monitor.execute("cont", json!({}));
+        guest.hmp("o /h 0x604 0x2000");
+        migration.finish().exits(1).says(&["it has shut down during the migration"]).does_not_say("TLS");
+        has_status(cluster, "web1", "USER_down");
+        assert_eq!(machines(cluster), 0);
     }
 
     #[test]
