@@ -129,10 +129,12 @@ impl Guest {
         assert!(wait_until(WAIT_LIMIT, || self.is_idle()), "the guest's writes hang");
     }
 
+    pub(super) fn write_extent(&mut self, extent: u64) {
+        self.begin_write(pattern(extent), extent * EXTENT_STRIDE, BLOCK);
+    }
+
     pub(super) fn write_extents(&mut self) {
-        for extent in 0..EXTENTS {
-            self.begin_write(pattern(extent), extent * EXTENT_STRIDE, BLOCK);
-        }
+        (0..EXTENTS).for_each(|extent| self.write_extent(extent));
         self.drain();
     }
 

@@ -16,11 +16,11 @@ use crate::{
 };
 
 /// A file system of its own that can be made to hang; it goes on and is taken away when the value goes away.
-struct Disk(PathBuf);
+pub(crate) struct Disk(PathBuf);
 
 impl Disk {
     /// Mounts one there; `None` where this user may not, or there is no loop device.
-    fn mount(at: &Path) -> Option<Self> {
+    pub(crate) fn mount(at: &Path) -> Option<Self> {
         let image = at.with_extension("image");
         fs::File::create(&image).unwrap().set_len(128 << 20).unwrap();
         let does = |program: &str, args: &[&str], path: &Path| {
@@ -36,7 +36,7 @@ impl Disk {
         (disk.fsfreeze("--freeze") && disk.fsfreeze("--unfreeze")).then_some(disk)
     }
 
-    fn fsfreeze(&self, how: &str) -> bool {
+    pub(crate) fn fsfreeze(&self, how: &str) -> bool {
         Command::new("fsfreeze").arg(how).arg(&self.0).output().is_ok_and(|output| output.status.success())
     }
 }

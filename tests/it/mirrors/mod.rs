@@ -5,7 +5,7 @@
 mod broken;
 mod dense;
 mod exports;
-mod hung_disk;
+pub(crate) mod hung_disk;
 mod idle_connections;
 mod moves;
 mod old_primary;

@@ -21,6 +21,8 @@ pub(super) const LOOK_PERIOD: Duration = Duration::from_millis(100);
 const PAUSE_PERIOD: Duration = Duration::from_millis(10);
 /// The time for one request to a busy disk, for which a job waits before it ends.
 const REQUEST_LIMIT: Duration = Duration::from_secs(30);
+/// The most that one look counts toward a limit. A longer one has waited for a flush.
+const LOOK_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The timeout of a wait.
 #[derive(Debug, Clone, Copy)]
@@ -36,9 +38,16 @@ pub(super) async fn list(
     client: &Qmp,
     prefix: &str,
 ) -> Result<Vec<BlockJob>, HypervisorError> {
-    let mut jobs: Vec<BlockJob> = ask(guest, client, Command::query("query-block-jobs", Value::Null)).await?;
+    Ok(with_prefix(ask(guest, client, query()).await?, prefix))
+}
+
+fn query() -> Command<Vec<BlockJob>> {
+    Command::query("query-block-jobs", Value::Null)
+}
+
+fn with_prefix(mut jobs: Vec<BlockJob>, prefix: &str) -> Vec<BlockJob> {
     jobs.retain(|job| job.id.starts_with(prefix));
-    Ok(jobs)
+    jobs
 }
 
 /// Returns the bytes that jobs have copied, and their total.
@@ -48,7 +57,7 @@ pub(super) fn progress(jobs: &[BlockJob]) -> (u64, u64) {
 }
 
 /// Passes the jobs whose IDs have a prefix to `check` once in each period, until that returns an outcome.
-/// Returns `None` at the limit.
+/// Returns `None` at the limit. When a job ends, QEMU's main loop flushes its disk, which has a limit of its own.
 pub(super) async fn wait<T, F: Future<Output = Option<T>>>(
     guest: &Guest,
     client: &Qmp,
@@ -59,7 +68,9 @@ pub(super) async fn wait<T, F: Future<Output = Option<T>>>(
 ) -> Result<Option<T>, HypervisorError> {
     let (mut since, mut done_before) = (Instant::now(), 0);
     loop {
-        let jobs = list(guest, client, prefix).await?;
+        let asked = Instant::now();
+        let jobs = with_prefix(ask(guest, client, query().awaiting_flush()).await?, prefix);
+        since += asked.elapsed().saturating_sub(LOOK_TIME_MAX);
         let ((done, _), waited) = (progress(&jobs), since.elapsed());
         if let Some(outcome) = check(jobs).await {
             return Ok(Some(outcome));

@@ -157,7 +157,7 @@ async fn settle(guest: &Guest, disks: &DiskMove, end: MoveEnd) -> Result<(), Hyp
         let Ok(closed) = node_of(&open, closed) else { continue };
         let kept = node_of(&open, kept)?;
         stack.set_top(kept, &kept.key.node()).await?;
-        ask(guest, &client, command::blockdev_del(&closed.key.node())).await?;
+        stack.ask(command::blockdev_del(&closed.key.node())).await?;
         let _separate_before_0_2_0 = client.run(command::blockdev_del(&closed.key.file_node())).await;
     }
     drop(stack);

@@ -59,8 +59,9 @@ impl<'a> Stack<'a> {
         Stack { guest, client, _turn: guest.stack_turn.lock().await }
     }
 
+    /// Executes a change of the graph. QEMU first drains the disk, and flushes it whenever it closes or reopens a node above it.
     pub(super) async fn ask<R>(&self, command: Command<R>) -> Result<R, HypervisorError> {
-        ask(self.guest, self.client, command).await
+        ask(self.guest, self.client, command.awaiting_flush()).await
     }
 
     async fn graph(&self) -> Result<Graph, HypervisorError> {

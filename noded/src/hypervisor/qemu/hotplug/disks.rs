@@ -62,10 +62,10 @@ pub(super) async fn grow(
     let stack = Stack::lock(devices.guest, devices.client).await;
     let top = stack.top(&node).await?;
     if disk.volume.info.is_some() {
-        return growth::within_volume(volumes, devices, &DiskSpec { size_mib, ..disk.clone() }, &top).await;
+        return growth::within_volume(volumes, &stack, &DiskSpec { size_mib, ..disk.clone() }, &top).await;
     }
     // QEMU truncates the file to the size that it is given, so that is the file's own.
-    devices.ask(command::block_resize(&top, bytes)).await
+    stack.ask(command::block_resize(&top, bytes)).await
 }
 
 pub(super) async fn unplug(

@@ -39,30 +39,30 @@ struct Growing {
 /// node with a size limit. The limit is therefore lifted for a moment, in which the guest must not read the size.
 pub(super) async fn within_volume(
     volumes: &Volumes,
-    devices: &Devices<'_>,
+    stack: &Stack<'_>,
     disk: &DiskSpec,
     top: &str,
 ) -> Result<(), HypervisorError> {
-    let (_, whole) = volumes.give_disk(devices.guest.instance, disk)?;
-    let mut limited = volumes.block_node(devices.guest, disk).await?;
+    let Stack { guest, client, .. } = stack;
+    let (_, whole) = volumes.give_disk(guest.instance, disk)?;
+    let mut limited = volumes.block_node(guest, disk).await?;
     limited["file"] = limited["file"]["node-name"].clone();
     let mut unlimited = limited.clone();
     let has_limit = unlimited.as_object_mut().and_then(|options| options.remove("size")).is_some();
     let resize = async {
-        devices.ask(command::blockdev_reopen(&[unlimited])).await?;
-        devices.ask(command::block_resize(top, whole)).await
+        stack.ask(command::blockdev_reopen(&[unlimited])).await?;
+        stack.ask(command::block_resize(top, whole)).await
     };
     if !has_limit {
         return resize.await;
     }
-    let Devices { guest, client, .. } = devices;
     let grown = async {
         let announced = guest.run_state.announce(client, Reason::Growth).await?;
         let path = &guest.files.growing;
         let growing = Growing { volume: disk.volume.name, size_mib: disk.size_mib, limited };
         write_record(path, &growing).map_err(|source| file_error("write", path, source))?;
         guest.run_state.pause(client, announced).await?;
-        resize.await.and(devices.ask(command::blockdev_reopen(&[growing.limited])).await)
+        resize.await.and(stack.ask(command::blockdev_reopen(&[growing.limited])).await)
     };
     grown.await.and(end(guest, client).await)
 }

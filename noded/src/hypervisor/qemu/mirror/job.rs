@@ -4,7 +4,7 @@
 //! All names derive from the replica's uuid, so that leftovers of a previous daemon or a failed attempt can be found.
 //! Two jobs cannot use the same node, so a second mirror of a disk gets its own root above the first one's filter.
 
-use std::{future::ready, net::IpAddr, path::Path, time::Duration};
+use std::{future::ready, net::IpAddr, path::Path, pin::pin, time::Duration};
 
 use muster_host::lock;
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ use crate::{
         },
     },
     qmp::{
-        Qmp,
+        COMMAND_LIMIT, Qmp,
         command::{self, InitialCopy, MirrorOptions},
         objects::{self, End},
         reply::{BlockJob, JobStatus},
@@ -289,7 +289,15 @@ pub(super) async fn fail_requests(guest: &Guest, client: &Qmp, copy: Uuid) -> Re
     // A job that is still copying may also be waiting for its source.
     let limit = Limit::Total(FAIL_LIMIT + CUT_LIMIT);
     cut(client, copy).await;
-    if block_jobs::wait(guest, client, id, Duration::ZERO, limit, is_idle).await? != Some(true) {
+    let mut waiting = pin!(block_jobs::wait(guest, client, id, Duration::ZERO, limit, is_idle));
+    let idle = loop {
+        match timeout(COMMAND_LIMIT, &mut waiting).await {
+            Ok(idle) => break idle?,
+            // The main loop waits for a flush, or for a connection that QEMU has made again.
+            Err(_) => cut(client, copy).await,
+        }
+    };
+    if idle != Some(true) {
         cancel(client, id).await;
     }
     Ok(())

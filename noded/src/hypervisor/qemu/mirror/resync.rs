@@ -18,7 +18,10 @@ use std::{future::ready, net::SocketAddr, ops::Range, sync::Arc, time::Duration}
 use muster_host::{error_chain, lock};
 use muster_proto::transport::DataPeer;
 use serde_json::{Value, json};
-use tokio::sync::broadcast::{Receiver, error::TryRecvError};
+use tokio::{
+    sync::broadcast::{Receiver, error::TryRecvError},
+    time::{sleep, timeout},
+};
 use uuid::Uuid;
 
 use super::{
@@ -34,7 +37,7 @@ use crate::{
         qemu::{
             block_jobs::{self, Limit},
             graph,
-            guest::{Guest, ask},
+            guest::{Guest, ask, status},
             replicas::{GuestMirrors, Status, refused},
             stack::Stack,
         },
@@ -48,6 +51,8 @@ use crate::{
 };
 
 const LOOK_PERIOD: Duration = Duration::from_millis(100);
+/// Between two checks that QEMU answers.
+const SILENCE_PERIOD: Duration = Duration::from_secs(1);
 /// Within QEMU's limit for one request.
 const REQUEST_BYTES_MAX: u64 = 1 << 30;
 
@@ -83,6 +88,7 @@ impl Resync {
         let task = tokio::spawn(async move {
             let result = tokio::select! {
                 result = self.run(changes) => result,
+                error = self.silence() => Err(error),
                 () = self.guest.ended() => return,
             };
             if let Err(error) = result {
@@ -95,6 +101,15 @@ impl Resync {
 
     async fn ask<R>(&self, command: Command<R>) -> Result<R, HypervisorError> {
         ask(&self.guest, &self.client, command).await
+    }
+
+    /// Returns when QEMU's main loop has been blocked for long. That may be a flush, but it may also be a request to a hung
+    /// replica, which only a cut ends.
+    async fn silence(&self) -> HypervisorError {
+        while timeout(COPYING_HANG_LIMIT, status(&self.guest, &self.client)).await.is_ok() {
+            sleep(SILENCE_PERIOD).await;
+        }
+        refused(self.guest.instance, format!("QEMU has not answered for {} s", COPYING_HANG_LIMIT.as_secs()))
     }
 
     /// Waits until neither a snapshot nor another mirror changes the block graph.
@@ -200,7 +215,7 @@ impl Resync {
         let backup =
             command::blockdev_backup(&names.backup_job, &chunks, &names.backup_target, &unique.filter);
         let events = client.events();
-        self.ask(backup).await.map(|()| events)
+        stack.ask(backup).await.map(|()| events)
     }
 
     /// Waits for the backup job, and returns the bytes that it has copied.

@@ -37,7 +37,7 @@ fn named<'a>(nodes: &'a [BlockNode], prefix: &str) -> Vec<&'a str> {
 }
 
 async fn add(guest: &Guest, client: &Qmp, node: Value) -> Result<(), HypervisorError> {
-    ask(guest, client, command::blockdev_add(node)).await
+    ask(guest, client, command::blockdev_add(node).awaiting_flush()).await
 }
 
 /// Puts the two roots on top of a disk between which the filter will be.
@@ -86,11 +86,11 @@ pub(super) async fn exist(guest: &Guest, client: &Qmp) -> Result<bool, Hyperviso
 /// Removes the nodes of a snapshot at any stage, including those of earlier releases.
 pub(super) async fn remove(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
     let stack = Stack::lock(guest, client).await;
-    delete_all(guest, client, &[VIEW]).await?;
+    delete_all(&stack, &[VIEW]).await?;
     // An interruption can leave a filter beside its root, or a root above the device's node. Either is in the way below.
     let nodes = graph::nodes(guest, client).await?;
     for node in [ROOT, FILTER, BASE].map(|prefix| named(&nodes, prefix)).concat() {
-        let _refused_if_in_use = client.run(command::blockdev_del(node)).await;
+        let _refused_if_in_use = stack.ask(command::blockdev_del(node)).await;
     }
     for disk in graph::disks(guest, client).await? {
         for node in [ROOT, FILTER, BASE].map(|prefix| name(prefix, &disk)) {
@@ -98,15 +98,15 @@ pub(super) async fn remove(guest: &Guest, client: &Qmp) -> Result<(), Hypervisor
         }
     }
     // None should be left, and QEMU's refusal says why one is.
-    delete_all(guest, client, &[ROOT, FILTER, BASE]).await?;
+    delete_all(&stack, &[ROOT, FILTER, BASE]).await?;
     stack.remove_idle_groups().await?;
-    delete_all(guest, client, &RELEASED).await
+    delete_all(&stack, &RELEASED).await
 }
 
-async fn delete_all(guest: &Guest, client: &Qmp, prefixes: &[&str]) -> Result<(), HypervisorError> {
-    let nodes = graph::nodes(guest, client).await?;
+async fn delete_all(stack: &Stack<'_>, prefixes: &[&str]) -> Result<(), HypervisorError> {
+    let nodes = graph::nodes(stack.guest, stack.client).await?;
     for node in prefixes.iter().flat_map(|prefix| named(&nodes, prefix)).collect::<Vec<_>>() {
-        ask(guest, client, command::blockdev_del(node)).await?;
+        stack.ask(command::blockdev_del(node)).await?;
     }
     Ok(())
 }
