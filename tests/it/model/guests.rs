@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::{
     cluster::Cluster,
-    guests::{ask, booted, boots, cluster, copies_are_identical, disk_file, in_sync},
+    guests::{ask, booted, boots, cluster, copies_are_identical, disk_file, in_sync, machines},
 };
 
 /// Runs a shell command in the guest of web1, and returns the words that it prints after `=`, one on each line.
@@ -44,6 +44,14 @@ pub(super) fn nics(cluster: &Cluster) -> Vec<String> {
 fn pending(cluster: &Cluster) -> Vec<String> {
     cluster.ok("instance info --live web1");
     cluster.instance("web1").running.unwrap().pending.into_iter().map(|change| change.field).collect()
+}
+
+#[test]
+fn a_start_with_more_vcpus_than_the_machine_has_names_the_limit() {
+    let cluster = cluster(1);
+    let add = "instance add -t diskless -m 32M -o none --ignore-ipolicy --ignore-soft-errors";
+    cluster.gnt(&format!("{add} -H machine_version=pc -B vcpus=256 web1")).exits(1).says(&["256", "is 255"]);
+    assert_eq!(machines(&cluster), 0);
 }
 
 mod labs {
