@@ -16,6 +16,8 @@ use crate::qmp::reply::{CpuDefinition, CpuExpansion};
 
 /// An upgrade of QEMU or of the microcode changes the answer.
 const PERIOD: Duration = Duration::from_secs(600);
+/// For a node that has no answer yet. At a boot, KVM may be loaded after this daemon has started.
+const RETRY_PERIOD: Duration = Duration::from_secs(30);
 const LIMIT: Duration = Duration::from_secs(120);
 /// The most models that one run expands, so that its output stays within the bound of [`output_of`].
 const MODELS_AT_ONCE: usize = 64;
@@ -74,22 +76,47 @@ async fn read(accel: Accel) -> io::Result<HostCpu> {
 
 /// Reports this node's CPU periodically. Without KVM it reports nothing: the CPU is emulated.
 pub(crate) async fn watch_host_cpu(report: impl Fn(HostCpu)) {
-    loop {
-        if muster_node::kvm_is_usable() {
-            match read(Accel::Kvm).await {
-                Ok(cpu) => report(cpu),
-                Err(error) => tracing::warn!(%error, "cannot query the CPU features; placement ignores them"),
-            }
+    let probe = || async {
+        if !muster_node::kvm_is_usable() {
+            return None;
         }
-        tasks::idle(sleep(PERIOD)).await;
+        let warn = |error: &io::Error| tracing::warn!(%error, "cannot query the CPU features; placement ignores them");
+        read(Accel::Kvm).await.inspect_err(warn).ok()
+    };
+    watch(probe, RETRY_PERIOD, report).await
+}
+
+async fn watch<T, F: Future<Output = Option<T>>>(
+    mut probe: impl FnMut() -> F,
+    retry: Duration,
+    report: impl Fn(T),
+) {
+    loop {
+        let is_known = probe().await.map(&report).is_some();
+        tasks::idle(sleep(if is_known { PERIOD } else { retry })).await;
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::future::ready;
+
     use muster_core::cpu::common_model;
+    use tokio::{sync::mpsc::unbounded_channel, time::timeout};
 
     use super::*;
+
+    #[tokio::test]
+    async fn kvm_that_is_loaded_late_is_reported_without_a_whole_period() {
+        let (mut answers, (sender, mut reports)) =
+            ([None, None, Some("EPYC")].into_iter(), unbounded_channel());
+        let probe = || ready(answers.next().expect("a known CPU is not probed again soon"));
+        let watching = watch(probe, Duration::ZERO, |cpu| sender.send(cpu).unwrap());
+        tokio::select! {
+            () = watching => unreachable!(),
+            report = timeout(PERIOD / 10, reports.recv()) => assert_eq!(report, Ok(Some("EPYC"))),
+        }
+    }
 
     #[tokio::test]
     async fn qemu_names_the_features_and_the_models_that_it_can_provide() {
