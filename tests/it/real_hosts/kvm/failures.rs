@@ -48,6 +48,10 @@ fn a_roll_reboots_a_host_and_its_guest_keeps_running() {
     lab.ok(2, "install -D /tmp/script /etc/ganeti/hooks/node-roll.d/50-reboot");
     lab.ok(1, "gnt-cluster roll -f --expect-reboot node2");
     assert_ne!(boot_id(), before);
+    let first =
+        lab.ok(2, "journalctl -b -o cat | grep -m1 -e 'Nested Virtualization' -e 'Starting muster-noded'");
+    first.says(&["kvm_amd"]);
+    lab.ok(2, "systemctl --failed").does_not_say("modprobe");
     assert_eq!(lab.field("tiny1", "pnode"), "node1");
     assert!(lab.counters(1, "?").round > round);
     lab.ok(1, "gnt-cluster verify");
