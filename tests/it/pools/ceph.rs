@@ -79,13 +79,11 @@ mod labs {
         let Some(params) = ceph() else { return };
         let cluster = guests::cluster(1);
         cluster.ok(&format!("storage add ceph rbd {params},timeout=6"));
-        // Without an object map, Ceph deletes every possible object.
-        sh("rbd create --size 128G --image-feature layering muster/large");
+        // Without an object map, Ceph deletes every possible object, which takes several times the timeout.
+        sh("rbd create --size 512G --image-feature layering muster/large");
         let add = "instance add -t rbd -n node1 -m 32M -o none --no-start --no-install --ignore-ipolicy";
         cluster.ok(&format!("{add} --disk 0:adopt=large large1"));
-        let begun = Instant::now();
         cluster.ok("instance remove -f large1").does_not_say("timed out");
-        println!("removed 128 GiB in {:?}", begun.elapsed());
         cluster.ok("instance add -t rbd -n node1 -s 16M -m 32M -o none --no-start web1");
 
         // An OSD raises each ratio to the one before it.
