@@ -75,16 +75,32 @@ mod labs {
     }
 
     #[test]
-    fn a_full_pool_is_reported_and_a_large_image_is_removed_from_it() {
+    fn the_removal_of_an_image_gets_time_for_its_size() {
         let Some(params) = ceph() else { return };
         let cluster = guests::cluster(1);
-        cluster.ok(&format!("storage add ceph rbd {params},timeout=6"));
-        // Without an object map, Ceph deletes every possible object, which takes several times the timeout.
-        sh("rbd create --size 512G --image-feature layering muster/large");
+        cluster.ok(&format!("storage add ceph rbd {params}"));
+        // Without an object map, Ceph deletes each of the 1,024 possible objects.
+        sh("rbd create --size 32G --object-size 32M --image-feature layering muster/large");
         let add = "instance add -t rbd -n node1 -m 32M -o none --no-start --no-install --ignore-ipolicy";
         cluster.ok(&format!("{add} --disk 0:adopt=large large1"));
+        // The OSD sleeps before each request of a connection, so that the duration hardly depends on the machine.
+        sh("ceph config set osd osd_debug_inject_dispatch_delay_duration 0.015
+            ceph config set osd osd_debug_inject_dispatch_delay_probability 1");
+        cluster.ok("storage modify ceph timeout=10");
+        let begun = Instant::now();
         cluster.ok("instance remove -f large1").does_not_say("timed out");
+        assert!(begun.elapsed() > Duration::from_secs(10), "the delay had no effect");
+        assert_eq!(sh("rbd ls muster"), "");
+    }
+
+    #[test]
+    fn a_full_pool_is_reported_and_an_image_is_removed_from_it() {
+        let Some(params) = ceph() else { return };
+        let cluster = guests::cluster(1);
+        cluster.ok(&format!("storage add ceph rbd {params}"));
         cluster.ok("instance add -t rbd -n node1 -s 16M -m 32M -o none --no-start web1");
+        // The first removal creates the pool's trash, which a full pool does not allow (docs/ceph.md).
+        sh("rbd create --size 1M muster/first; rbd rm --no-progress muster/first");
 
         // An OSD raises each ratio to the one before it.
         sh("for level in nearfull backfillfull full; do ceph osd set-$level-ratio 0.00001; done");
