@@ -1,14 +1,15 @@
 //! Real guests on the nodes of a cluster: the small guest of `tests/guest`, by QEMU's translator, and what it says.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::os::unix::fs::symlink;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::{fs::symlink, net::UnixStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Output, run, start, wait_until};
 
@@ -70,6 +71,11 @@ pub(crate) fn folder(cluster: &Cluster, node: u32, instance: &str) -> PathBuf {
     cluster.node_dir(node).join("state/node/qemu").join(cluster.instance(instance).uuid)
 }
 
+/// The operator's QMP socket of a guest on a node.
+pub(crate) fn monitor(cluster: &Cluster, node: u32, instance: &str) -> PathBuf {
+    cluster.node_dir(node).join(format!("run/{}.o", cluster.instance(instance).uuid))
+}
+
 /// The guest's process on a node.
 pub(crate) fn pid(cluster: &Cluster, node: u32, instance: &str) -> Pid {
     let text = fs::read_to_string(folder(cluster, node, instance).join("pid")).unwrap();
@@ -106,12 +112,45 @@ pub(crate) fn boots(cluster: &Cluster, node: u32, instance: &str) -> usize {
 #[track_caller]
 pub(crate) fn booted(cluster: &Cluster, node: u32, instance: &str, times: usize) {
     let up = wait_until(BOOT_LIMIT, || boots(cluster, node, instance) >= times);
-    let said = || fs::read(folder(cluster, node, instance).join("console.log")).unwrap_or_default();
     assert!(
         up,
-        "boot {times} of {instance}: not within {BOOT_LIMIT:?}: {}",
-        String::from_utf8_lossy(&said())
+        "boot {times} of {instance}: not within {BOOT_LIMIT:?}: {}\n{}",
+        said(cluster, node, instance),
+        machine_state(cluster, node, instance)
     );
+}
+
+/// Describes a silent guest, to tell one that is paused or gone from one whose kernel hangs.
+fn machine_state(cluster: &Cluster, node: u32, instance: &str) -> String {
+    let monitor = monitor(cluster, node, instance);
+    let answers = ["info status", "info registers -a", "info lapic"].map(|line| {
+        let answer = qmp(&monitor, "human-monitor-command", json!({ "command-line": line }));
+        answer.and_then(|text| text.as_str().map(str::to_owned)).unwrap_or_else(|| "no QEMU\n".to_owned())
+    });
+    let lines = answers.iter().flat_map(|answer| answer.lines());
+    lines
+        .filter(|line| ["status", "IP=", "ISR", "QEMU"].iter().any(|word| line.contains(word)))
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+/// Executes a QMP command; `None` if no QEMU has the socket.
+pub(crate) fn qmp(monitor: &Path, command: &str, arguments: Value) -> Option<Value> {
+    let mut stream = UnixStream::connect(monitor).ok()?;
+    stream.set_read_timeout(Some(crate::cluster::STATE_LIMIT)).unwrap();
+    write!(
+        stream,
+        r#"{{"execute":"qmp_capabilities"}}{}"#,
+        json!({ "execute": command, "arguments": arguments, "id": 1 })
+    )
+    .ok()?;
+    let mut answers = BufReader::new(stream)
+        .lines()
+        .map_while(Result::ok)
+        .map(|line| serde_json::from_str::<Value>(&line).unwrap());
+    let mut answer = answers.find(|it| it["id"] == 1)?;
+    assert!(answer["error"].is_null(), "{answer}");
+    Some(answer["return"].take())
 }
 
 #[track_caller]

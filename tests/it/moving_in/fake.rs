@@ -1,16 +1,11 @@
 //! A cluster beside a stand-in for Ganeti, which has one instance of the sample configuration and runs a real QEMU for it.
 
-use std::{
-    fs,
-    io::{BufRead, BufReader, Write},
-    os::unix::{fs::symlink, net::UnixStream},
-    path::Path,
-};
+use std::{fs, os::unix::fs::symlink, path::Path};
 
 use muster_core::ganeti::sample;
 use serde_json::{Value, json};
 
-use crate::{cluster::Cluster, python::tests_dir, storage_lab::sh};
+use crate::{cluster::Cluster, guests::qmp, python::tests_dir, storage_lab::sh};
 
 pub(super) struct Site {
     pub(super) cluster: Cluster,
@@ -111,23 +106,4 @@ impl Drop for Site {
     fn drop(&mut self) {
         sh(&format!("kill $(cat {}/pid) || true", self.root));
     }
-}
-
-/// Executes a QMP command; `None` if no QEMU has the socket.
-pub(super) fn qmp(monitor: &Path, command: &str, arguments: Value) -> Option<Value> {
-    let mut stream = UnixStream::connect(monitor).ok()?;
-    stream.set_read_timeout(Some(crate::cluster::STATE_LIMIT)).unwrap();
-    write!(
-        stream,
-        r#"{{"execute":"qmp_capabilities"}}{}"#,
-        json!({ "execute": command, "arguments": arguments, "id": 1 })
-    )
-    .ok()?;
-    let mut answers = BufReader::new(stream)
-        .lines()
-        .map_while(Result::ok)
-        .map(|line| serde_json::from_str::<Value>(&line).unwrap());
-    let mut answer = answers.find(|it| it["id"] == 1)?;
-    assert!(answer["error"].is_null(), "{answer}");
-    Some(answer["return"].take())
 }

@@ -11,10 +11,11 @@ use std::{
 
 use serde_json::json;
 
-use super::{check::gnt, fake::qmp};
+use super::check::gnt;
 use crate::{
     backups::settle,
     cluster::{Cluster, Running, run, wait_for},
+    guests::qmp,
     python::tests_dir,
     storage_lab::{self, sh},
 };

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use super::fake::{Site, qmp};
+use super::fake::Site;
 use crate::{
-    guests::in_sync,
+    guests::{in_sync, qmp},
     storage_lab::{self, VolumeDir, sh},
 };
 
