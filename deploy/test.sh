@@ -83,8 +83,13 @@ run_tests() {
         echo "The slowest tests, in seconds:"
         sed -n 's/.*<testcase name="\([^"]*\)" classname="\([^"]*\)".* time="\([^"]*\)".*/\3 \2 \1/p' \
             "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml" | sort -rn | head -n 20
-        flaky=$(awk -F'"' '/<testcase /{name = $2} /<flakyFailure/{print "- " name}' \
-            "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml" | sort -u)
+        # Each name with the start of its panic message, since a truncated log may lack the failed attempt.
+        flaky=$(awk -F'"' '
+            /<testcase / { name = $2 }
+            /<flakyFailure/ { print "- " name; left = 12; sub(/^[^>]*>/, "") }
+            /^stack backtrace:/ { left = 0 }
+            left-- > 0 { if (sub(/<\/flakyFailure>/, "")) left = 0; print "    " substr($0, 1, 200) }
+        ' "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml")
         if [ -n "$flaky" ]; then
             echo "These tests failed, and passed when retried:"
             echo "$flaky"
