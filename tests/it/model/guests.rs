@@ -2,9 +2,11 @@
 
 use std::fs;
 
+use serde_json::json;
+
 use crate::{
     cluster::Cluster,
-    guests::{ask, booted, boots, cluster, copies_are_identical, disk_file, in_sync, machines},
+    guests::{ask, booted, boots, cluster, copies_are_identical, disk_file, in_sync, machines, monitor, qmp},
 };
 
 /// Runs a shell command in the guest of web1, and returns the words that it prints after `=`, one on each line.
@@ -83,6 +85,9 @@ mod labs {
         booted(&cluster, 1, "web1", 1);
         let seen = shell(&cluster, "echo =$(cat /proc/cmdline); echo =$(nproc)");
         assert_eq!(seen, ["root=/dev/vdz no_timer_check console=ttyS0,38400", "2"]);
+        let vcpus = qmp(&monitor(&cluster, 1, "web1"), "query-cpus-fast", json!({})).unwrap();
+        let [first, second] = [0, 1].map(|index| vcpus[index]["thread-id"].as_u64().unwrap());
+        assert_eq!(first, second, "with a thread for each emulated vCPU, a boot can hang");
         assert!(nics(&cluster)[0].starts_with("eth0,0000:00:0c.0,"), "Ganeti's first slot");
         assert_eq!(pending(&cluster), ["be/vcpus", "hv/machine_version", "hv/root_path", "hv/kernel_args"]);
     }

@@ -3,7 +3,7 @@
 use std::os::fd::RawFd;
 
 use muster_core::{
-    params::{HvParams, RebootBehavior},
+    params::{Accel, HvParams, RebootBehavior},
     spec::{GuestSpec, Machine},
 };
 use serde_json::json;
@@ -76,9 +76,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         // Lets a guest read its name (`product_serial`), since several may boot the same system.
         line.option("-smbios", format!("type=1,manufacturer=Muster,serial={name}"));
     }
-    let (machine_type, firmware) =
-        (escaped(&machine.machine_type), firmware::machine_properties(guest, resources));
-    line.option("-machine", format!("{machine_type},accel={}{firmware}", machine.accel.as_str()));
+    type_and_accelerator(line, guest, machine, resources);
     line.option("-cpu", &machine.cpu);
     line.option("-m", format!("size={}M", guest.be.memory_mib()));
     line.option("-smp", topology([guest.be.vcpus.0, cpu_sockets.0, cpu_cores.0, cpu_threads.0]));
@@ -99,6 +97,19 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
     }
     if let Some(fd) = resources.sockets.agent {
         agent_port(line, &guest.hv, fd);
+    }
+}
+
+fn type_and_accelerator(line: &mut Line, guest: &GuestSpec, machine: &Machine, resources: &Resources<'_>) {
+    let (machine_type, firmware) =
+        (escaped(&machine.machine_type), firmware::machine_properties(guest, resources));
+    if machine.accel == Accel::Tcg && guest.be.vcpus.0 > 1 {
+        // With a thread for each vCPU, QEMU 7.2 and 10.0 can misdirect the MMIO of one while another remaps a PCI device, as
+        // at every boot. The guest then hangs on a lost end of interrupt, or QEMU aborts. `-accel` excludes `accel=`.
+        line.option("-machine", format!("{machine_type}{firmware}"));
+        line.option("-accel", "tcg,thread=single");
+    } else {
+        line.option("-machine", format!("{machine_type},accel={}{firmware}", machine.accel.as_str()));
     }
 }
 

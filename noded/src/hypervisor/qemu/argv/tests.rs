@@ -255,10 +255,17 @@ fn user_nic_parameters() {
 }
 
 #[test]
+fn a_single_vcpu_keeps_the_default_threading() {
+    let mut guest = new_guest("");
+    guest.be.vcpus.0 = 1;
+    check(&guest, &["-machine q35,accel=tcg\n", "!-accel"]);
+}
+
+#[test]
 fn firmware_parameters() {
     check(&new_guest("firmware=uefi"), &["pflash1=ovmf-vars\n", "/efivars.fd'", "-kernel"]);
     check(&equipped("disk_type=ide"), &["'node-name':'disk00000000000000000003'", "!pflash", "!ide.2"]);
-    check(&new_guest("boot_order=network"), &["accel=tcg,graphics=off\n"]);
+    check(&new_guest("boot_order=network"), &[",graphics=off\n"]);
     check(&new_guest("boot_order=network serial_console=false"), &["!graphics"]);
     check(
         &new_guest("firmware=uefi nic_type=e1000"),
