@@ -125,7 +125,9 @@ fn machine_state(cluster: &Cluster, node: u32, instance: &str) -> String {
     let monitor = monitor(cluster, node, instance);
     let answers = ["info status", "info registers -a", "info lapic"].map(|line| {
         let answer = qmp(&monitor, "human-monitor-command", json!({ "command-line": line }));
-        answer.and_then(|text| text.as_str().map(str::to_owned)).unwrap_or_else(|| "no QEMU\n".to_owned())
+        answer
+            .and_then(|text| text.as_str().map(str::to_owned))
+            .unwrap_or_else(|| "QEMU does not answer".to_owned())
     });
     let lines = answers.iter().flat_map(|answer| answer.lines());
     lines
@@ -134,7 +136,7 @@ fn machine_state(cluster: &Cluster, node: u32, instance: &str) -> String {
         .join("\n")
 }
 
-/// Executes a QMP command; `None` if no QEMU has the socket.
+/// Executes a QMP command; `None` if no QEMU answers on the socket.
 pub(crate) fn qmp(monitor: &Path, command: &str, arguments: Value) -> Option<Value> {
     let mut stream = UnixStream::connect(monitor).ok()?;
     stream.set_read_timeout(Some(crate::cluster::STATE_LIMIT)).unwrap();

@@ -47,7 +47,7 @@ fn returns_without_a_copy(cluster: &Cluster, instance: &str) {
 }
 
 fn pause(cluster: &Cluster, node: u32, instance: &str) {
-    let socket = cluster.node_dir(node).join(format!("run/{}.o", cluster.instance(instance).uuid));
+    let socket = crate::guests::monitor(cluster, node, instance);
     let mut stream = UnixStream::connect(socket).unwrap();
     stream.write_all(br#"{"execute":"qmp_capabilities"}{"execute":"stop"}"#).unwrap();
     assert!(BufReader::new(stream).lines().any(|line| line.unwrap().contains("STOP")));

@@ -81,8 +81,7 @@ struct Monitor(BufReader<UnixStream>);
 
 impl Monitor {
     fn of(cluster: &Cluster, node: u32, instance: &str) -> Self {
-        let socket = format!("run/{}.o", cluster.instance(instance).uuid);
-        let stream = UnixStream::connect(cluster.node_dir(node).join(socket)).unwrap();
+        let stream = UnixStream::connect(crate::guests::monitor(cluster, node, instance)).unwrap();
         let mut monitor = Monitor(BufReader::new(stream));
         monitor.execute("qmp_capabilities");
         monitor

@@ -5,7 +5,12 @@ use std::{fs, os::unix::fs::symlink, path::Path};
 use muster_core::ganeti::sample;
 use serde_json::{Value, json};
 
-use crate::{cluster::Cluster, guests::qmp, python::tests_dir, storage_lab::sh};
+use crate::{
+    cluster::Cluster,
+    guests::{monitor, qmp},
+    python::tests_dir,
+    storage_lab::sh,
+};
 
 pub(super) struct Site {
     pub(super) cluster: Cluster,
@@ -89,7 +94,7 @@ impl Site {
 
     /// Runs a `qemu-io` command through the disk of Muster's guest, and returns the disk's size.
     pub(super) fn write(&self, name: &str, request: &str) -> u64 {
-        let monitor = self.cluster.node_dir(2).join(format!("run/{}.o", self.cluster.instance(name).uuid));
+        let monitor = monitor(&self.cluster, 2, name);
         let disks = qmp(&monitor, "query-block", json!({})).unwrap();
         let disk = disks.as_array().unwrap().iter().find(|it| it["inserted"].is_object()).unwrap();
         let line = format!("qemu-io -d {} \"write {request}\"", disk["qdev"].as_str().unwrap());

@@ -181,10 +181,7 @@ mod labs {
         sh(&format!("qemu-io -f raw -c 'write -P 0 0 16M' rbd:{image}:conf=$CEPH_CONF"));
         kill_process(old, Signal::CONT).unwrap();
         wait_for("the old guest tries to write", || {
-            let monitor = UnixStream::connect(
-                cluster.node_dir(3).join(format!("run/{}.o", cluster.instance("web1").uuid)),
-            )
-            .unwrap();
+            let monitor = UnixStream::connect(guests::monitor(&cluster, 3, "web1")).unwrap();
             (&monitor).write_all(br#"{"execute":"qmp_capabilities"}{"execute":"query-status"}"#).unwrap();
             BufReader::new(monitor)
                 .lines()

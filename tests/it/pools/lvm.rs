@@ -19,8 +19,7 @@ fn write(cluster: &Cluster, node: u32, request: &str) {
         "/machine/peripheral/vd-disk{}/virtio-backend",
         &instance.disks[0].uuid.replace('-', "")[12..]
     );
-    let mut monitor =
-        UnixStream::connect(cluster.node_dir(node).join(format!("run/{}.o", instance.uuid))).unwrap();
+    let mut monitor = UnixStream::connect(crate::guests::monitor(cluster, node, &instance.name)).unwrap();
     let line = format!("qemu-io -d {device} \"write {request}\"");
     let command =
         serde_json::json!({ "execute": "human-monitor-command", "arguments": { "command-line": line } });

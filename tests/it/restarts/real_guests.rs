@@ -113,9 +113,7 @@ fn a_guest_that_qemu_cannot_continue_has_crashed_and_is_restarted() {
     );
     restart_node(&cluster, 2, &prefer(&bin));
     cluster.ok("instance add -t mirror -n node2:node1 -s 8M -m 32M -o none -B on_failure=none web1");
-    let mut monitor =
-        UnixStream::connect(cluster.node_dir(2).join(format!("run/{}.o", cluster.instance("web1").uuid)))
-            .unwrap();
+    let mut monitor = UnixStream::connect(crate::guests::monitor(&cluster, 2, "web1")).unwrap();
     let panic = r#"{"execute":"human-monitor-command","arguments":{"command-line":"o /b 0x505 1"}}"#;
     monitor.write_all(format!("{{\"execute\":\"qmp_capabilities\"}}{panic}").as_bytes()).unwrap();
     has_status(&cluster, "web1", "ERROR_crashed");
