@@ -57,9 +57,10 @@ pub(crate) fn check_itself(network: &Network) -> Result<(), Refusal> {
         (Some(gateway), None) => {
             return Err(Refusal(format!("network {name} has no IPv6 subnet for the gateway {gateway}")));
         }
-        (Some(gateway), Some(range)) if !range.contains(gateway) || range.first() == gateway => {
+        // Unlike in IPv4, routers also answer at their link-local address and at the first one of the subnet (RFC 4291).
+        (Some(gateway), Some(range)) if !range.contains(gateway) && !gateway.is_unicast_link_local() => {
             return Err(Refusal(format!(
-                "the gateway {gateway} is not a host address in network {name} ({range})"
+                "the gateway {gateway} is not link-local, and not in network {name} ({range})"
             )));
         }
         (Some(_), Some(_)) | (None, _) => {}
@@ -214,5 +215,17 @@ mod tests {
         examples::refused(&op, &cluster, &context, &cluster.master, why);
         check(&|op| op.subnet6 = None, "network dmz has no IPv6 subnet for the gateway 2001:db8:2::1");
         check(&|op| op.reserved.push([192, 0, 2, 1].into()), "the reserved address 192.0.2.1 is not in");
+    }
+
+    #[test]
+    fn an_ipv6_gateway_may_be_link_local_or_the_anycast_address() {
+        for gateway in ["fe80::1", "2001:db8:2::"] {
+            let (cluster, context, op) = NetworkAdd::examples().remove(0);
+            let op = NetworkAdd { gateway6: gateway.parse().ok(), ..op };
+            let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
+            assert!(
+                matches!(&plan.edits[..], [Edit::NetworkPut { network }] if network.gateway6 == op.gateway6)
+            );
+        }
     }
 }
