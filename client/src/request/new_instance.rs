@@ -6,7 +6,10 @@ use muster_core::{
     names::AllocatorName,
     params::{BeParams, HvParams, OsParams, PrivateOsParams},
 };
-use muster_proto::v1::{self, ClusterInfo, InstanceAdd};
+use muster_proto::{
+    convert::params::policy,
+    v1::{self, ClusterInfo, InstanceAdd},
+};
 
 use super::{SHUTDOWN_TIMEOUT_S, params::Params, settings};
 use crate::{Error, fields};
@@ -46,7 +49,7 @@ pub fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, 
     let name = params.required_text("name")?;
     let templates = "it must be one of diskless, drbd, ext, file, plain, rbd, sharedfile";
     let template = params.parsed("disk_template", templates, |name| DiskTemplate::parse(name.as_str()?))?;
-    let template = template.unwrap_or(DiskTemplate::FALLBACK);
+    let template = template.unwrap_or_else(|| policy(&cluster.ipolicy).default_template());
     // Clients send disks with the template diskless too, and Ganeti creates none.
     let disks = Some(disks(params)?).filter(|_| template.has_disks()).unwrap_or_default();
     let nics = nics(params, cluster)?;

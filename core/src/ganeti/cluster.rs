@@ -158,6 +158,12 @@ impl GanetiConfig {
             ipolicy: policy(&cluster.ipolicy, notes),
             ..Defaults::default()
         };
+        // Ganeti's default is the first enabled template, and Muster's the first one of the policy.
+        let enabled = cluster.others.get("enabled_disk_templates").and_then(Value::as_array);
+        let rank = |name: &String| enabled?.iter().position(|it| it == name);
+        if let Some(names) = &mut defaults.ipolicy.disk_templates {
+            names.sort_by_key(|name| rank(name).unwrap_or(usize::MAX));
+        }
         for name in cluster.os_hvp.keys().chain(cluster.osparams.keys()) {
             let own = params::hypervisor(self.inherited_hv(name), &mut found);
             let of_os = OsDefaults {
