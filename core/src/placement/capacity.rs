@@ -12,6 +12,7 @@ use super::{
     rules::{Change, Severity},
 };
 use crate::{
+    devices::DISKS_MAX,
     disk_template::{DiskTemplate, Reach},
     groups::AllocPolicy,
     hooks::PLACE_DIRECTORY,
@@ -47,7 +48,10 @@ pub struct CapacityRequest {
 pub struct Size {
     pub template: DiskTemplate,
     pub be: BeParams,
+    /// Of all disks together.
     pub disk_mib: u64,
+    /// The number of disks, which have equal sizes.
+    disks: u64,
     /// The index of the template's default pool.
     pool: Option<usize>,
     tags: Vec<String>,
@@ -76,6 +80,7 @@ impl Size {
         let count = |template: &DiskTemplate| {
             model.entries.iter().filter(|it| it.guest.template == template.ganeti_name()).count()
         };
+        let policy = &model.layout().cluster_policy;
         let if_empty = if model.layout().nodes.len() > 1 { DiskTemplate::Mirror } else { DiskTemplate::File };
         let common = [
             DiskTemplate::Mirror,
@@ -87,15 +92,20 @@ impl Size {
             if_empty,
         ]
         .into_iter()
+        .filter(|template| policy.template_violation(*template).is_none())
         .max_by_key(count);
         let template = request.template.or(common).unwrap_or(if_empty);
-        let std = |limit| model.layout().cluster_policy.std.get(&limit).copied().filter(|value| *value > 0);
-        let standard = [("maxmem", Limit::MemorySize), ("vcpus", Limit::CpuCount)].into_iter();
+        let std = |limit| policy.standard(limit);
+        let standard =
+            [("maxmem", Limit::MemorySize), ("vcpus", Limit::CpuCount), ("spindle_use", Limit::SpindleUse)]
+                .into_iter();
         let standard = Overrides::from_pairs(
             standard.filter_map(|(name, limit)| Some((name, std(limit)?.to_string()))),
         )?;
         let defaults = cluster.map(|cluster| cluster.defaults.be.clone()).unwrap_or_default();
         let disk_mib = request.disk_mib.or(std(Limit::DiskSize)).unwrap_or(DISK_MIB_DEFAULT);
+        let disks = if template.has_disks() { policy.nearest_allowed(Limit::DiskCount, 1) } else { 0 };
+        let disks = disks.min(u64::try_from(DISKS_MAX).unwrap_or(u64::MAX));
         let pool = cluster
             .filter(|_| template.has_disks())
             .map(|it| it.pools.choose(&VolumeRequest::default(), template, Uuid::nil()))
@@ -106,7 +116,8 @@ impl Size {
                 pools::index_of(cluster, &cluster.pools.default_for(template).unwrap_or(pool).name)
             }),
             be: resolve(&[&defaults, &standard.changed(&request.be)?]),
-            disk_mib: if template.has_disks() { disk_mib } else { 0 },
+            disk_mib: disk_mib.saturating_mul(disks),
+            disks,
             tags: request.tags.to_texts(),
         })
     }
@@ -141,8 +152,10 @@ impl Size {
         if alloc_policy == AllocPolicy::Unallocable {
             return Some("is unallocable".to_owned());
         }
-        let disks = Vec::from_iter(self.template.has_disks().then_some(self.disk_mib));
-        let violations = policy.violations(self.template, &self.be, &disks, 1);
+        let disks = Vec::from_iter((0..self.disks).map(|_| self.disk_mib / self.disks));
+        // NICs take no room, so it has as many as the policy asks for.
+        let nics = usize::try_from(policy.nearest_allowed(Limit::NicCount, 1)).unwrap_or(usize::MAX);
+        let violations = policy.violations(self.template, &self.be, &disks, nics);
         (!violations.is_empty()).then(|| format!("its instance policy forbids it: {}", violations.join("; ")))
     }
 
@@ -210,4 +223,30 @@ pub fn capacity(
         *groups.entry(layout.groups[layout.nodes[at.primary].group].name.clone()).or_default() += 1;
     }
     Ok(Capacity { size, groups, is_lower_bound: true, limits: Vec::new(), explanation: String::new() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Counts in two empty nodes, with a standard instance that is also the policy's minimum.
+    fn count(standard: &str, templates: &str) -> (usize, Size) {
+        let nodes = "n1|16384|1024|15360|8300|8300|8|N|u|8\nn2|16384|1024|15360|8300|8300|8|N|u|8";
+        let text = format!(
+            "g|u|preferred||\n\n{nodes}\n\n\n\n|{standard}|{standard};8192,8,99999,16,8,4|{templates}|4.0|32.0\n"
+        );
+        let model = crate::placement::text::read(&text).unwrap();
+        let found = capacity(model, None, &CapacityRequest::default()).unwrap();
+        (found.groups["g"], found.size)
+    }
+
+    #[test]
+    fn the_counted_instance_satisfies_the_whole_policy() {
+        let (fitting, size) = count("1024,1,1024,1,1,2", "drbd");
+        assert_eq!((fitting, size.be.spindle_use.0), (8, 2));
+        assert_eq!(count("1024,1,1024,1,2,1", "drbd").0, 8, "two NICs");
+        assert_eq!(count("1024,1,1024,2,1,1", "drbd").0, 4, "two disks");
+        let (fitting, size) = count("1024,1,1024,1,1,1", "plain");
+        assert_eq!((fitting, size.template), (16, DiskTemplate::Plain));
+    }
 }
