@@ -25,10 +25,16 @@ const COMMANDS: [&str; 2] =
 pub struct GanetiHost(pub PathBuf);
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let mut file = File::open(path)?.take(FILE_BYTES_MAX);
-    let mut content = Vec::new();
+    let too_large =
+        || io::Error::other(format!("it is larger than the limit of {} MiB", FILE_BYTES_MAX >> 20));
+    let file = File::open(path)?;
+    if file.metadata()?.len() > FILE_BYTES_MAX {
+        return Err(too_large());
+    }
+    // A pipe has no length.
+    let (mut file, mut content) = (file.take(FILE_BYTES_MAX + 1), Vec::new());
     file.read_to_end(&mut content)?;
-    if file.limit() == 0 { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(content) }
+    if file.limit() == 0 { Err(too_large()) } else { Ok(content) }
 }
 
 fn unreadable(path: &Path, why: impl std::fmt::Display) -> String {
@@ -102,5 +108,17 @@ impl GanetiHost {
         parsed
             .map(Some)
             .map_err(|why| format!("{why}; to import {name} without that file, shut it down in Ganeti"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_is_too_large_is_refused_with_the_limit() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(FILE_BYTES_MAX + 1).unwrap();
+        assert!(read_config(file.path()).err().unwrap().ends_with("it is larger than the limit of 256 MiB"));
     }
 }

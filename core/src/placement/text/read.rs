@@ -16,8 +16,18 @@ use crate::{
 };
 
 const GROUPS_MAX: usize = 4096;
-const NODES_MAX: usize = 4096;
-const INSTANCES_MAX: usize = 200_000;
+/// The sections in their order, each with its most lines. There is a policy for each group, and one for the cluster.
+const SECTIONS: [(&str, usize); 5] = [
+    ("groups", GROUPS_MAX),
+    ("nodes", 4096),
+    ("instances", 200_000),
+    ("cluster tags", LIST_ITEMS_MAX),
+    ("policies", GROUPS_MAX + 1),
+];
+/// The widest line, that of a node, has 15. Later columns are ignored.
+const COLUMNS_MAX: usize = 16;
+/// Ganeti's limit for the tags of an object.
+const LIST_ITEMS_MAX: usize = 4096;
 
 const TEMPLATES: [(&str, Reach); 9] = [
     ("drbd", Reach::Secondary),
@@ -61,6 +71,14 @@ struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
+    fn split(line: usize, content: &'a str) -> Result<Self, TextError> {
+        let row = Row { line, columns: content.split('|').take(COLUMNS_MAX).collect() };
+        if row.columns.iter().any(|column| column.split([',', ';']).nth(LIST_ITEMS_MAX).is_some()) {
+            return Err(row.error(format!("too many items in a list: the limit is {LIST_ITEMS_MAX}")));
+        }
+        Ok(row)
+    }
+
     fn error(&self, why: String) -> TextError {
         TextError { line: self.line, why }
     }
@@ -264,7 +282,11 @@ fn sections(text: &str) -> Result<[Vec<Row<'_>>; 5], TextError> {
         last = line;
         match sections.get_mut(section) {
             _ if content.trim().is_empty() => section += usize::from(!sections[0].is_empty()),
-            Some(rows) => rows.push(Row { line, columns: content.split('|').collect() }),
+            Some(rows) if rows.len() == SECTIONS[section].1 => {
+                let (kind, max) = SECTIONS[section];
+                return Err(TextError { line, why: format!("too many {kind}: the limit is {max}") });
+            }
+            Some(rows) => rows.push(Row::split(line, content)?),
             None => break,
         }
     }
@@ -272,13 +294,6 @@ fn sections(text: &str) -> Result<[Vec<Row<'_>>; 5], TextError> {
         let why = "no nodes found: expected groups, nodes, instances, cluster tags and policies, with one empty line between \
                    sections, as `hbal -S` writes them";
         return Err(TextError { line: last, why: why.to_owned() });
-    }
-    for (rows, (kind, max)) in
-        sections.iter().zip([("groups", GROUPS_MAX), ("nodes", NODES_MAX), ("instances", INSTANCES_MAX)])
-    {
-        if let Some(row) = rows.get(max) {
-            return Err(row.error(format!("too many {kind}: the limit is {max}")));
-        }
     }
     Ok(sections)
 }
@@ -328,4 +343,26 @@ pub fn read(text: &str) -> Result<Model, TextError> {
     let mut model = Model::new(layout);
     guests.into_iter().for_each(|(guest, at)| model.insert(guest, at));
     Ok(model)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reading_stops_at_the_first_excess() {
+        let head = "g|u|preferred||\n\nn|1|1|1|1|1|1|N|u\n\n";
+        for (text, expected) in [
+            ("1\n".repeat(100_000), "line 4097: too many groups: the limit is 4096"),
+            (
+                format!("{head}\n{}", "tag\n".repeat(5000)),
+                "line 4102: too many cluster tags: the limit is 4096",
+            ),
+            (format!("{head}\n\n{}", "p\n".repeat(5000)), "line 4104: too many policies: the limit is 4097"),
+            ("a,".repeat(5000), "line 1: too many items in a list: the limit is 4096"),
+        ] {
+            assert_eq!(read(&text).err().unwrap().to_string(), expected);
+        }
+        assert_eq!(Row::split(1, &"|".repeat(5000)).unwrap().columns.len(), COLUMNS_MAX);
+    }
 }
