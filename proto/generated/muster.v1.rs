@@ -14364,7 +14364,7 @@ pub struct GuestPlacement {
     pub mtu: ::core::option::Option<u32>,
 }
 /// The input of a guest's cloud-init seed.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GuestCloudInit {
     /// The instance-id, a UUID.
     #[prost(string, tag = "1")]
@@ -14373,6 +14373,9 @@ pub struct GuestCloudInit {
     pub ssh_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, tag = "3")]
     pub user_data: ::prost::alloc::string::String,
+    /// The N of ethN for the NIC in each slot. Empty while N is the NIC's position.
+    #[prost(map = "string, uint32", tag = "4")]
+    pub interfaces: ::std::collections::HashMap<::prost::alloc::string::String, u32>,
 }
 /// The network of a NIC, as in NetworkInfo.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

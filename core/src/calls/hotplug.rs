@@ -58,7 +58,11 @@ impl HotplugChange {
                 Some(own) => own.clone_from(nic),
                 None => guest.nics.push(NicSpec::clone(nic)),
             },
-            HotplugChange::UnplugNic { nic } => guest.nics.retain(|own| own.id != *nic),
+            HotplugChange::UnplugNic { nic } => {
+                let before = guest.nics.clone();
+                guest.nics.retain(|own| own.id != *nic);
+                guest.cloud_init.iter_mut().for_each(|seed| seed.interfaces.follow(&before, &guest.nics));
+            }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The data that an instance's cloud-init seed is built from. The node builds the seed itself, from the guest's
 //! specification.
 
+mod interfaces;
 mod ssh_key;
 mod user_data;
 
@@ -8,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 pub use self::{
+    interfaces::InterfaceNumbers,
     ssh_key::{SSH_KEYS_MAX, SshKey},
     user_data::{USER_DATA_BYTES_MAX, UserData},
 };
@@ -27,12 +29,19 @@ pub struct CloudInit {
     pub ssh_keys: Vec<SshKey>,
     #[serde(default, skip_serializing_if = "UserData::is_empty")]
     pub user_data: UserData,
+    #[serde(default, skip_serializing_if = "InterfaceNumbers::is_empty")]
+    pub interfaces: InterfaceNumbers,
 }
 
 impl CloudInit {
     /// Returns settings without keys and user data.
     pub fn new(id: Uuid) -> Self {
-        CloudInit { id, ssh_keys: Vec::new(), user_data: UserData::default() }
+        CloudInit {
+            id,
+            ssh_keys: Vec::new(),
+            user_data: UserData::default(),
+            interfaces: InterfaceNumbers::default(),
+        }
     }
 }
 

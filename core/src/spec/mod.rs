@@ -20,7 +20,7 @@ pub use pending::PendingChange;
 
 use crate::{
     cloud_init::CloudInit,
-    devices::{BUS_SLOT_FIRST, DeviceName, Mac, Slot, VolumeRef},
+    devices::{BUS_SLOT_FIRST, Device, DeviceName, Mac, Slot, VolumeRef},
     hypervisor::HypervisorKind,
     names::{InstanceName, NetworkName, OsName},
     networks::{MacPrefix, Subnet, Subnet6},
@@ -150,6 +150,22 @@ pub struct NetworkSpec {
     pub mac_prefix: Option<MacPrefix>,
     pub dns: Vec<IpAddr>,
     pub tags: Tags,
+}
+
+impl Device for NicSpec {
+    const KIND: &'static str = "NIC";
+
+    fn id(&self) -> Uuid {
+        self.id
+    }
+
+    fn name(&self) -> Option<&DeviceName> {
+        self.name.as_ref()
+    }
+
+    fn slot(&self) -> Slot {
+        self.slot
+    }
 }
 
 impl DiskSpec {

@@ -28,7 +28,7 @@ fn files(guest: &GuestSpec, seed: &CloudInit) -> [(&'static str, String); 4] {
     let user_data = if seed.user_data.is_empty() { NO_USER_DATA } else { seed.user_data.expose() };
     [
         ("meta-data", format!("{meta_data:#}\n")),
-        ("network-config", format!("{:#}\n", network::config(&guest.nics))),
+        ("network-config", format!("{:#}\n", network::config(&guest.nics, &seed.interfaces))),
         ("vendor-data", VENDOR_DATA.to_owned()),
         ("user-data", user_data.to_owned()),
     ]

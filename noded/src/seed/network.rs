@@ -2,17 +2,17 @@
 
 use std::net::IpAddr;
 
-use muster_core::spec::NicSpec;
+use muster_core::{cloud_init::InterfaceNumbers, spec::NicSpec};
 use serde_json::{Map, Value, json};
 
 /// The distance between the metrics of two NICs' default routes. The first NIC has the lowest.
 const METRIC_STEP: usize = 100;
 
 /// Describes all NICs. They are matched by MAC address, and named `eth0`, `eth1` and so on in every distribution.
-pub(super) fn config(nics: &[NicSpec]) -> Value {
+pub(super) fn config(nics: &[NicSpec], numbers: &InterfaceNumbers) -> Value {
     let mut ethernets = Map::new();
-    for (index, nic) in nics.iter().enumerate() {
-        let (name, metric) = (format!("eth{index}"), METRIC_STEP * (index + 1));
+    for (index, (nic, number)) in nics.iter().zip(numbers.of(nics)).enumerate() {
+        let (name, metric) = (format!("eth{number}"), METRIC_STEP * (index + 1));
         let mut entry = fixed(nic, metric).unwrap_or_else(|| dhcp(index, metric));
         entry["match"] = json!({ "macaddress": nic.mac.to_string() });
         entry["set-name"] = json!(name);
@@ -55,7 +55,8 @@ mod tests {
         let network_info =
             network.map(|network| Box::new(serde_json::from_value::<NetworkSpec>(network).unwrap()));
         let nic = NicSpec { ip: ip.map(|ip| ip.parse().unwrap()), network_info, ..samples::nic(2, &[]) };
-        let mut entry = config(&[samples::nic(1, &[]), nic])["ethernets"]["eth1"].take();
+        let mut entry =
+            config(&[samples::nic(1, &[]), nic], &InterfaceNumbers::default())["ethernets"]["eth1"].take();
         let keys = entry.as_object_mut().unwrap();
         assert_eq!(keys.remove("match"), Some(json!({ "macaddress": "aa:00:00:00:00:02" })));
         assert_eq!(keys.remove("set-name"), Some(json!("eth1")));
@@ -85,5 +86,12 @@ mod tests {
     fn a_nic_outside_a_network_uses_dhcp() {
         let expected = json!({ "dhcp4": true, "dhcp4-overrides": { "route-metric": 200 }, "optional": true });
         assert_eq!(second(Some("192.0.2.7"), None), expected);
+    }
+
+    #[test]
+    fn a_nic_has_its_lasting_number_in_its_name() {
+        let nic = samples::nic(2, &[]);
+        let numbers = vec![(nic.slot, 1)].into();
+        assert_eq!(config(&[nic], &numbers)["ethernets"]["eth1"]["set-name"], "eth1");
     }
 }

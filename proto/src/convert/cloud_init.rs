@@ -1,6 +1,9 @@
 //! Converts cloud-init settings between protobuf and core types.
 
-use muster_core::cloud_init::{CloudInit, CloudInitChange, SSH_KEYS_MAX, SshKey, UserData};
+use muster_core::{
+    cloud_init::{CloudInit, CloudInitChange, InterfaceNumbers, SSH_KEYS_MAX, SshKey, UserData},
+    devices::Slot,
+};
 
 use super::{
     WireError, fields,
@@ -63,12 +66,28 @@ impl Field for CloudInit {
             id: Field::read("guest.cloud_init.id", wire.id)?,
             ssh_keys: Field::read("guest.cloud_init.ssh_keys", wire.ssh_keys)?,
             user_data: Field::read("guest.cloud_init.user_data", wire.user_data)?,
+            interfaces: InterfaceNumbers(wire.interfaces.iter().map(interface).collect::<Result<_, _>>()?),
         })
     }
     fn write(self) -> Self::Wire {
-        let CloudInit { id, ssh_keys, user_data } = self;
-        v1::GuestCloudInit { id: id.write(), ssh_keys: ssh_keys.write(), user_data: user_data.write() }
+        let CloudInit { id, ssh_keys, user_data, interfaces } = self;
+        v1::GuestCloudInit {
+            id: id.write(),
+            ssh_keys: ssh_keys.write(),
+            user_data: user_data.write(),
+            interfaces: interfaces
+                .0
+                .into_iter()
+                .map(|(slot, number)| (slot.to_string(), number.into()))
+                .collect(),
+        }
     }
+}
+
+fn interface((slot, number): (&String, &u32)) -> Result<(Slot, u8), WireError> {
+    let wrong =
+        || WireError::wrong("guest.cloud_init.interfaces", slot, "expected a slot with a number below 256");
+    slot.parse().ok().zip(u8::try_from(*number).ok()).ok_or_else(wrong)
 }
 
 /// Describes an instance's settings to readers, who see only the size of the user data.

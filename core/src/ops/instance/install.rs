@@ -62,12 +62,21 @@ pub(super) fn change_cloud_init(
         id: before.id,
         ssh_keys: SshKey::unique(change.ssh_keys.as_ref().unwrap_or(&before.ssh_keys)),
         user_data: change.user_data.as_ref().unwrap_or(&before.user_data).clone(),
+        interfaces: before.interfaces.clone(),
     };
     if after != before {
         after.id = fresh_id;
     }
     instance.cloud_init = Some(Box::new(after));
     Ok(())
+}
+
+/// Keeps the interface names that the seed has given to the NICs of `before`.
+pub(super) fn keep_interface_names(cluster: &Cluster, before: &Instance, after: &mut Instance) {
+    let [old, new] = [before, &*after].map(|instance| GuestSpec::of(cluster, instance).nics);
+    if let Some(seed) = after.cloud_init.as_mut().filter(|_| before.cloud_init.is_some()) {
+        seed.interfaces.follow(&old, &new);
+    }
 }
 
 /// Checks that the OS can be installed, and returns warnings about a cloud image that nobody could use.

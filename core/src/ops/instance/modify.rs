@@ -356,7 +356,8 @@ impl Operation for InstanceModify {
             plan_parts::refuse_up(before)?;
         }
         let (after, of_settings) = self.change_settings(given, before)?;
-        let (after, mut warnings) = self.change_devices(given, &after)?;
+        let (mut after, mut warnings) = self.change_devices(given, &after)?;
+        install::keep_interface_names(cluster, before, &mut after);
         warnings.extend(of_settings);
         warnings.extend(install::address_warnings(cluster, Some(before), &after));
         guest::check(cluster, &after)?;

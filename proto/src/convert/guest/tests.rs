@@ -80,7 +80,12 @@ fn a_guest_survives_the_wire_and_the_node_state() {
 #[test]
 fn only_calls_carry_the_content_of_a_seed() {
     let (id, change) = (uuid::Uuid::from_u128(7), muster_core::ops::examples::cloud_init());
-    let seed = CloudInit { id, ssh_keys: change.ssh_keys.unwrap(), user_data: change.user_data.unwrap() };
+    let seed = CloudInit {
+        id,
+        ssh_keys: change.ssh_keys.unwrap(),
+        user_data: change.user_data.unwrap(),
+        interfaces: vec![(muster_core::devices::Slot::Port(1), 1)].into(),
+    };
     let spec = GuestSpec { cloud_init: Some(seed), ..complete() };
     assert_eq!(GuestSpec::try_from(v1::Guest::from(spec.clone())).as_ref(), Ok(&spec));
     assert_eq!(decode_spec(&encode_spec(&spec)).unwrap().cloud_init, Some(CloudInit::new(id)));

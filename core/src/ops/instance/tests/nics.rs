@@ -1,6 +1,6 @@
 //! Tests of changes to an instance's NICs.
 
-use super::{addresses, after, layout, modify, refused};
+use super::{addresses, after, committed, layout, modify, refused};
 use crate::{
     locks::LockMode,
     model::Cluster,
@@ -88,4 +88,32 @@ fn changes_apply_in_order_and_may_swap_addresses() {
     assert_eq!(addresses(&web), ["198.51.100.1", "10.0.0.1", "none"]);
     assert_eq!(web.nics[2].params.to_string(), "link=br5,mode=bridged");
     assert_eq!(after(&nics(&cluster, "web1", &["remove"]), &cluster).nics, []);
+}
+
+#[test]
+fn a_seed_keeps_the_interface_names_of_the_remaining_nics() {
+    let names = |spec: &crate::spec::GuestSpec| spec.cloud_init.as_ref().unwrap().interfaces.of(&spec.nics);
+    let spec = |cluster: &Cluster| {
+        crate::spec::GuestSpec::of(cluster, &cluster.instances[&examples::instance_name("db1")])
+    };
+    let change = |cluster: &Cluster, change: &str| {
+        let nics = vec![crate::devices::DeviceChange::parse(change).unwrap()];
+        committed(&InstanceModify { nics, ..modify("db1") }, cluster)
+    };
+    let seeded = InstanceModify { cloud_init: examples::cloud_init(), ..modify("db1") };
+    let mut cluster = change(&change(&committed(&seeded, &examples::cluster()), "add"), "add");
+    let mut running = spec(&cluster);
+    assert!(running.cloud_init.as_ref().unwrap().interfaces.is_empty());
+    crate::calls::HotplugChange::UnplugNic { nic: running.nics[0].id }.apply(&mut running);
+    assert_eq!(names(&running), [1, 2]);
+    for (text, expected) in [
+        ("0:remove", &[1, 2][..]),
+        ("0:mac=generate", &[1, 2]),
+        ("add", &[1, 2, 0]),
+        ("0:add", &[3, 1, 2, 0]),
+        ("1:mode=none", &[3, 2, 0]),
+    ] {
+        cluster = change(&cluster, text);
+        assert_eq!(names(&spec(&cluster)), expected, "{text}");
+    }
 }
