@@ -10067,6 +10067,9 @@ pub struct CloudInitChange {
     /// At most 64 KiB; empty for none. Jobs show <redacted> instead.
     #[prost(string, optional, tag = "3")]
     pub user_data: ::core::option::Option<::prost::alloc::string::String>,
+    /// Accepts user data that cloud-init would ignore, for another program that reads the seed.
+    #[prost(bool, tag = "4")]
+    pub any_user_data: bool,
 }
 /// Options for choosing and checking nodes; see docs/placement.md.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

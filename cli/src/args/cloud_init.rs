@@ -18,6 +18,9 @@ pub(crate) struct CloudInitFlags {
     /// File with a cloud-config document or a script of at most 64 KiB, or - for standard input
     #[arg(long, value_name = "FILE", allow_hyphen_values = true, help_heading = HEADING)]
     pub(crate) user_data: Option<PathBuf>,
+    /// Accept user data that cloud-init would ignore, for another reader such as Cloudbase-Init or Talos
+    #[arg(long, requires = "user_data", help_heading = HEADING)]
+    pub(crate) any_user_data: bool,
     /// Remove the instance's user data
     #[arg(long, conflicts_with = "user_data", help_heading = HEADING)]
     pub(crate) no_user_data: bool,

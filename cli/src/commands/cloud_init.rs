@@ -17,7 +17,11 @@ const STDIN: &str = "-";
 /// Builds the change that an instance's flags ask for.
 pub(super) fn change(flags: &CloudInitFlags) -> Result<CloudInitChange, Failure> {
     refuse_repeated_stdin(flags.ssh_key.iter().chain(&flags.user_data))?;
-    let user_data = flags.user_data.as_deref().map(user_data).transpose()?;
+    let user_data = flags
+        .user_data
+        .as_deref()
+        .map(if flags.any_user_data { any_user_data } else { user_data })
+        .transpose()?;
     Ok(CloudInitChange {
         enabled: (flags.cloud_init || flags.no_cloud_init).then_some(flags.cloud_init),
         ssh_keys: keys("--ssh-key", &flags.ssh_key)?.or_else(|| flags.no_ssh_keys.then(Vec::new)),
@@ -87,9 +91,19 @@ fn keys(flag: &str, paths: &[PathBuf]) -> Result<Option<Vec<SshKey>>, Failure> {
     Ok((!paths.is_empty()).then_some(keys))
 }
 
-/// Reads user data. It loses its byte order mark, its carriage returns and the blank lines at its start, any of which would
-/// keep the guest from running a script.
+/// Reads user data that cloud-init recognises.
 fn user_data(path: &Path) -> Result<UserData, Failure> {
+    UserData::parse(any_user_data(path)?.expose()).map_err(|why| {
+        Failure::Usage(format!(
+            "--user-data: {}: {why}; if it is for another program, add --any-user-data",
+            name(path)
+        ))
+    })
+}
+
+/// Reads user data in any format. It loses its byte order mark, its carriage returns and the blank lines at its start, any of which would
+/// keep the guest from running a script.
+fn any_user_data(path: &Path) -> Result<UserData, Failure> {
     let file = read("--user-data", path, u64::try_from(USER_DATA_BYTES_MAX).unwrap_or(u64::MAX))?;
     let invalid = |why: String| Failure::Usage(format!("--user-data: {}{why}", name(path)));
     let is_binary = |line: &str| line.contains(['\0', char::REPLACEMENT_CHARACTER]);
@@ -99,7 +113,7 @@ fn user_data(path: &Path) -> Result<UserData, Failure> {
     }
     match file.text().trim_start() {
         "" => Err(invalid(" is empty; use --no-user-data to remove an instance's user data".to_owned())),
-        text => UserData::parse(text).map_err(|why| invalid(format!(": {why}"))),
+        text => UserData::parse_unchecked(text).map_err(|why| invalid(format!(": {why}"))),
     }
 }
 

@@ -24,7 +24,7 @@ impl Field for SshKey {
 impl Field for UserData {
     type Wire = String;
     fn read(field: &'static str, wire: String) -> Result<Self, WireError> {
-        UserData::parse(&wire).map_err(|source| WireError::CloudInit { field, source })
+        UserData::parse_unchecked(&wire).map_err(|source| WireError::CloudInit { field, source })
     }
     fn write(self) -> String {
         self.expose().to_owned()
@@ -44,17 +44,24 @@ pub(super) fn read_keys(
 impl Field for CloudInitChange {
     type Wire = Option<v1::CloudInitChange>;
     fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
-        let v1::CloudInitChange { enabled, ssh_keys, user_data } = wire.unwrap_or_default();
+        let v1::CloudInitChange { enabled, ssh_keys, user_data, any_user_data } = wire.unwrap_or_default();
+        let parse = if any_user_data { UserData::parse_unchecked } else { UserData::parse };
+        let user_data = user_data.as_deref().map(parse).transpose();
         Ok(CloudInitChange {
             enabled,
             ssh_keys: read_keys("cloud_init.ssh_keys", ssh_keys)?,
-            user_data: Field::read("cloud_init.user_data", user_data)?,
+            user_data: user_data
+                .map_err(|source| WireError::CloudInit { field: "cloud_init.user_data", source })?,
         })
     }
     fn write(self) -> Self::Wire {
         let CloudInitChange { enabled, ssh_keys, user_data } = self;
-        let wire =
-            v1::CloudInitChange { enabled, ssh_keys: write_list(ssh_keys), user_data: user_data.write() };
+        let wire = v1::CloudInitChange {
+            enabled,
+            ssh_keys: write_list(ssh_keys),
+            any_user_data: user_data.as_ref().is_some_and(UserData::is_ignored),
+            user_data: user_data.write(),
+        };
         (wire != v1::CloudInitChange::default()).then_some(wire)
     }
 }

@@ -275,7 +275,7 @@ pub(crate) fn check_settings(export: &Export) -> Result<(), Box<dyn Error>> {
         return Err(format!("the OS parameter {name} is both public and private").into());
     }
     if let Some(seed) = &export.cloud_init {
-        UserData::parse(seed.user_data.expose())?;
+        UserData::parse_unchecked(seed.user_data.expose())?;
         if seed.ssh_keys.len() > SSH_KEYS_MAX {
             return Err(format!("an instance can have at most {SSH_KEYS_MAX} SSH keys").into());
         }
