@@ -196,6 +196,11 @@ impl<'a> Line<'a> {
         if content.contains(INVALID) { Err(self.error(NOT_UTF8)) } else { Ok(content) }
     }
 
+    /// Returns the line with its comment.
+    pub fn whole(self) -> &'a str {
+        self.text
+    }
+
     /// Returns the first word, whatever the rest of the line holds.
     pub fn first_word(self) -> &'a str {
         self.text.split_whitespace().next().unwrap_or_default()

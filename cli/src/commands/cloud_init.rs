@@ -79,6 +79,8 @@ fn keys(flag: &str, paths: &[PathBuf]) -> Result<Option<Vec<SshKey>>, Failure> {
             return Err(Failure::Usage(format!("{flag}: {} contains no SSH public key", name(path))));
         }
         let add = |line: Line<'_>| {
+            // A second key may also be in a trailing # comment.
+            SshKey::check_single(line.whole()).map_err(|why| line.error(why))?;
             let key = SshKey::parse(line.content()?).map_err(|why| line.error(why))?;
             keys = SshKey::unique(keys.iter().chain([&key]));
             if keys.len() > SSH_KEYS_MAX {
@@ -163,6 +165,14 @@ mod tests {
                 "FILE, line 1: not an SSH public key: it is a private",
             ),
             (&format!("{}\n\nhunter2\n", SshKey::example(1)), "FILE, line 3: not an SSH public key"),
+            (
+                &format!("\n{0}{0}\n", SshKey::example(1)),
+                "FILE, line 2: not an SSH public key: the line has a second key",
+            ),
+            (
+                &format!("{0} # laptop{0}\n", SshKey::example(1)),
+                "FILE, line 1: not an SSH public key: the line has a second key",
+            ),
             (&many, "FILE, line 33: too many SSH keys: the limit is 32"),
         ] {
             let error = keys_in(text.as_bytes()).unwrap_err();

@@ -47,6 +47,25 @@ fn fields(mut rest: &[u8]) -> Option<Vec<&[u8]>> {
 impl SshKey {
     /// Parses one line of a `.pub` file.
     pub fn parse(line: &str) -> Result<Self, CloudInitError> {
+        Self::check_single(line)?;
+        Self::parse_stored(line)
+    }
+
+    /// Refuses a line with a second key, which `cat` makes of a file without a final newline.
+    pub fn check_single(line: &str) -> Result<(), CloudInitError> {
+        let words = Vec::from_iter(line.split_whitespace());
+        // The data starts with the length of the type, whose high bytes are zero.
+        let is_key = |pair: &&[&str]| {
+            TYPES.iter().any(|(kind, _)| pair[0].ends_with(kind)) && pair[1].starts_with("AAAA")
+        };
+        if !line.trim().contains('\n') && words.windows(2).filter(is_key).count() > 1 {
+            return Err(invalid("the line has a second key; put each key on a line of its own"));
+        }
+        Ok(())
+    }
+
+    /// Parses a key that was accepted earlier, when its comment could be a second key.
+    pub fn parse_stored(line: &str) -> Result<Self, CloudInitError> {
         if line.contains("PRIVATE KEY--") || line.starts_with("PuTTY-User-Key-File") {
             return Err(invalid("it is a private key; use the file that ends in .pub"));
         }
@@ -106,7 +125,7 @@ impl fmt::Display for SshKey {
 impl TryFrom<String> for SshKey {
     type Error = CloudInitError;
     fn try_from(line: String) -> Result<Self, CloudInitError> {
-        SshKey::parse(&line)
+        SshKey::parse_stored(&line)
     }
 }
 
@@ -137,6 +156,7 @@ mod tests {
             (&key[..52], "truncated or damaged"),
             (&key.replacen("ssh-ed25519", "ssh-rsa", 1), "truncated or damaged"),
             ("ssh-rsa", "truncated or damaged"),
+            (&format!("{key}{key}"), "a second key"),
             (&format!("{key}\n{key}"), "one line"),
             (&format!("{key} {}", "x".repeat(KEY_BYTES_MAX)), "at most 4096 bytes"),
         ] {
@@ -149,5 +169,11 @@ mod tests {
     fn a_comment_does_not_make_another_key() {
         let keys = [SshKey::example(1), SshKey::example(2), SshKey(SshKey::example(1).0 + " laptop")];
         assert_eq!(SshKey::unique(&keys), keys[..2]);
+    }
+
+    #[test]
+    fn joined_keys_that_are_stored_still_load() {
+        let joined = SshKey::example(1).0 + SshKey::example(2).as_str();
+        assert_eq!(serde_json::from_value::<SshKey>(joined.clone().into()).unwrap().0, joined);
     }
 }

@@ -14,7 +14,7 @@ use crate::v1;
 impl Field for SshKey {
     type Wire = String;
     fn read(field: &'static str, wire: String) -> Result<Self, WireError> {
-        SshKey::parse(&wire).map_err(|source| WireError::CloudInit { field, source })
+        SshKey::parse_stored(&wire).map_err(|source| WireError::CloudInit { field, source })
     }
     fn write(self) -> String {
         self.into()
@@ -38,6 +38,10 @@ pub(super) fn read_keys(
 ) -> Result<Option<Vec<SshKey>>, WireError> {
     let count = wire.as_ref().map_or(0, |list| list.items.len());
     fields::count(field, count, SSH_KEYS_MAX, "expected at most 32 keys")?;
+    let mut lines = wire.iter().flat_map(|list| &list.items);
+    lines
+        .try_for_each(|line| SshKey::check_single(line))
+        .map_err(|source| WireError::CloudInit { field, source })?;
     read_list(field, wire)
 }
 
