@@ -11,7 +11,7 @@ use muster_core::{
     text::visible_line,
 };
 use muster_host::{UserFile, error_chain};
-use muster_proto::v1::GetClusterRequest;
+use muster_proto::v1::{self, GetClusterRequest};
 use serde_json::{Value, json};
 
 use crate::exit::Failure;
@@ -35,6 +35,11 @@ pub(super) async fn read(
     }
     let cluster = answer(master.queries().get_cluster(GetClusterRequest::default())).await?;
     let mut params = Params::new(&[], &json!({ "instances": instances }));
-    let batch = parse_batch(&mut params, &cluster, &placement.into());
-    InstanceMultiAlloc::try_from(batch.map_err(|why| invalid(&why))?).map_err(|why| invalid(&why))
+    let batch = parse_batch(&mut params, &cluster, &placement.into()).map_err(|why| invalid(&why))?;
+    // The conversion of the whole list would not name the entry.
+    for (index, entry) in batch.instances.iter().enumerate() {
+        InstanceMultiAlloc::try_from(v1::InstanceMultiAlloc { instances: vec![entry.clone()] })
+            .map_err(|why| invalid(&format!("instances[{index}]: {}", error_chain(&why))))?;
+    }
+    InstanceMultiAlloc::try_from(batch).map_err(|why| invalid(&error_chain(&why)))
 }

@@ -3,8 +3,9 @@
 use muster_core::{
     devices::{DISKS_MAX, DiskSettings, NICS_MAX},
     disk_template::DiskTemplate,
-    names::AllocatorName,
+    names::{AllocatorName, GroupName, InstanceName, NodeName, OsName},
     params::{BeParams, HvParams, OsParams, PrivateOsParams},
+    tags::Tag,
 };
 use muster_proto::{
     convert::params::policy,
@@ -32,7 +33,7 @@ pub fn parse_batch(
         let add = parse(&mut members, cluster)?;
         let placement = v1::PlacementOptions {
             allocator: allocator(&mut members)?.map(String::from).or_else(|| options.allocator.clone()),
-            group: members.text("group_name")?.or_else(|| options.group.clone()),
+            group: members.checked_text("group_name", GroupName::parse)?.or_else(|| options.group.clone()),
             ..options.clone()
         };
         members.finish()?;
@@ -46,19 +47,19 @@ pub fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, 
     take_unsupported(params, cluster)?;
     params.alias("name", "instance_name");
     params.alias("os", "os_type");
-    let name = params.required_text("name")?;
+    let name = params.checked_text("name", InstanceName::parse)?.ok_or_else(|| params.missing("name"))?;
     let templates = "it must be one of diskless, drbd, ext, file, plain, rbd, sharedfile";
     let template = params.parsed("disk_template", templates, |name| DiskTemplate::parse(name.as_str()?))?;
     let template = template.unwrap_or_else(|| policy(&cluster.ipolicy).default_template());
     // Clients send disks with the template diskless too, and Ganeti creates none.
     let disks = Some(disks(params)?).filter(|_| template.has_disks()).unwrap_or_default();
     let nics = nics(params, cluster)?;
-    let (os, no_install) = (params.text("os")?, params.is_on("no_install")?);
+    let (os, no_install) = (params.checked_text("os", OsName::parse)?, params.is_on("no_install")?);
     Ok(InstanceAdd {
         name,
         os: os.or_else(|| no_install.then(|| "none".to_owned())).ok_or_else(|| params.missing("os"))?,
-        primary: params.text("pnode")?.unwrap_or_default(),
-        secondary: params.text("snode")?,
+        primary: params.checked_text("pnode", NodeName::parse)?.unwrap_or_default(),
+        secondary: params.checked_text("snode", NodeName::parse)?,
         disk_template: template.as_str().to_owned(),
         disks: disks.iter().map(settings::to_wire).collect(),
         no_nics: nics.as_ref().is_some_and(Vec::is_empty),
@@ -70,7 +71,7 @@ pub fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, 
         os_params_secret: settings::take::<PrivateOsParams>(params, "osparams_secret")?,
         force_variant: params.is_on("force_variant")?,
         ignore_ipolicy: params.is_on("ignore_ipolicy")?,
-        tags: params.texts("tags")?.unwrap_or_default(),
+        tags: params.checked_texts("tags", Tag::parse)?.unwrap_or_default(),
         no_install,
         no_start: params.flag("start")? == Some(false) || no_install,
         no_wait_for_sync: params.flag("wait_for_sync")? == Some(false),

@@ -173,6 +173,34 @@ impl Params {
         self.parsed(key, "it must be a string", |value| value.as_str().map(str::to_owned))
     }
 
+    /// Takes a text that `check` must accept.
+    pub fn checked_text<T, E: Display>(
+        &mut self,
+        key: &str,
+        check: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<Option<String>, Error> {
+        for given in self.given.iter().filter(|given| given.key == key) {
+            // An empty text means that the value is absent.
+            let text = given.value.as_str().filter(|text| !text.is_empty());
+            text.map(&check).transpose().map_err(|why| given.refused(why))?;
+        }
+        self.text(key)
+    }
+
+    /// Takes a list of texts, each of which `check` must accept.
+    pub fn checked_texts<T, E: Display>(
+        &mut self,
+        key: &str,
+        check: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<Option<Vec<String>>, Error> {
+        for given in self.given.iter().filter(|given| given.key == key) {
+            for text in given.as_list().iter().flatten().filter_map(Value::as_str) {
+                check(text).map_err(|why| given.refused(why))?;
+            }
+        }
+        self.texts(key)
+    }
+
     /// Takes `reason`, which is empty by default.
     pub fn reason(&mut self) -> Result<String, Error> {
         Ok(self.parsed("reason", "it must be a string or a reason trail", reason)?.unwrap_or_default())
