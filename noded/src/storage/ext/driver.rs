@@ -3,7 +3,12 @@
 //! The interface has no listing, and `create` and `remove` need not be repeatable. Markers beside the volume's lock say
 //! how far they got.
 
-use std::{fs::File, sync::Arc};
+use std::{
+    fs::File,
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
 
 use muster_core::storage::VolumeRef;
 use muster_host::{error_chain, remove_file};
@@ -27,12 +32,32 @@ const UNCONFIRMED: &str = "unconfirmed";
 const CREATED: &str = "created";
 const REMOVED: &str = "removed";
 
+/// How long a device may take to appear, change or vanish after a script has returned. udev does that asynchronously.
+const SETTLE_TIME: Duration = Duration::from_secs(5);
+const SETTLE_PAUSE: Duration = Duration::from_millis(250);
+
 pub(in crate::storage) struct Ext(pub(in crate::storage) Context);
 
 /// Whether a script was killed or could not run, so that its failure says nothing about the volume.
 fn is_interrupted(error: &StorageError) -> bool {
     matches!(error, StorageError::Tool { code: None, .. })
 }
+
+/// Repeats an observation until it is the expected one, or the time for that has passed. Returns the last one.
+fn settled<T>(observe: impl Fn() -> T, is_final: impl Fn(&T) -> bool) -> T {
+    let deadline = Instant::now() + SETTLE_TIME;
+    loop {
+        // A slow script must not use up the time before a second look.
+        let is_last = Instant::now() >= deadline;
+        let seen = observe();
+        if is_last || is_final(&seen) {
+            return seen;
+        }
+        thread::sleep(SETTLE_PAUSE);
+    }
+}
+
+type Attachment = Result<(DiskAddress, u64), StorageError>;
 
 impl Ext {
     fn provider(&self) -> Result<Provider<'_>, StorageError> {
@@ -65,7 +90,10 @@ impl Ext {
         script: &str,
         outputs: &[String],
     ) -> Result<(), StorageError> {
-        let finding = match self.attach(volume) {
+        let is_final = |seen: &Attachment| {
+            seen.as_ref().map_or_else(is_interrupted, |(_, bytes)| bytes / MIB >= size_mib)
+        };
+        let finding = match settled(|| self.attach_once(volume), is_final) {
             Ok((_, bytes)) if bytes / MIB >= size_mib => return Ok(()),
             Ok((_, bytes)) => format!("the volume has {} MiB instead of {size_mib}", bytes / MIB),
             Err(error) if is_interrupted(&error) => return Err(error),
@@ -74,9 +102,27 @@ impl Ext {
         Err(self.false_claim(script, &finding, &outputs.concat()))
     }
 
+    fn attach_once(&self, volume: &VolumeRef) -> Attachment {
+        let [output, errors] = self.run("attach", volume, &[])?;
+        let wrong = |finding: String| self.false_claim("attach", &finding, &errors);
+        match parse_attach_output(&output).map_err(wrong)? {
+            Attached::Device(path) => {
+                match device::inspect(&path).map_err(|error| wrong(error_chain(&error)))? {
+                    (_, 0) => Err(wrong(format!("{} is empty", path.display()))),
+                    attached => Ok(attached),
+                }
+            }
+            Attached::Rbd(pool, id) => {
+                let mut image = volume.clone();
+                image.info.iter_mut().for_each(|info| Arc::make_mut(info).id = id.clone());
+                Rbd(Context { pool, ..self.0.clone() }).attach(&image)
+            }
+        }
+    }
+
     /// Attaches a volume and detaches it again. `false` means only that the provider has refused.
     fn can_attach(&self, volume: &VolumeRef) -> Result<bool, StorageError> {
-        match self.attach(volume) {
+        match self.attach_once(volume) {
             Ok(_) => self.detach(volume).map(|()| true),
             Err(error) if is_interrupted(&error) => Err(error),
             Err(_) => {
@@ -161,7 +207,7 @@ impl PoolDriver for Ext {
             }
             outputs => outputs?,
         };
-        if self.can_attach(volume)? {
+        if settled(|| self.can_attach(volume), |seen| !matches!(seen, Ok(true)))? {
             remove_file(&removed)?;
             return Err(self.false_claim("remove", "the volume can still be attached", &outputs.concat()));
         }
@@ -172,22 +218,9 @@ impl PoolDriver for Ext {
         }
     }
 
-    fn attach(&self, volume: &VolumeRef) -> Result<(DiskAddress, u64), StorageError> {
-        let [output, errors] = self.run("attach", volume, &[])?;
-        let wrong = |finding: String| self.false_claim("attach", &finding, &errors);
-        match parse_attach_output(&output).map_err(wrong)? {
-            Attached::Device(path) => {
-                match device::inspect(&path).map_err(|error| wrong(error_chain(&error)))? {
-                    (_, 0) => Err(wrong(format!("{} is empty", path.display()))),
-                    attached => Ok(attached),
-                }
-            }
-            Attached::Rbd(pool, id) => {
-                let mut image = volume.clone();
-                image.info.iter_mut().for_each(|info| Arc::make_mut(info).id = id.clone());
-                Rbd(Context { pool, ..self.0.clone() }).attach(&image)
-            }
-        }
+    fn attach(&self, volume: &VolumeRef) -> Attachment {
+        // `Refused` means that the script has succeeded, but its device is not usable yet.
+        settled(|| self.attach_once(volume), |seen| !matches!(seen, Err(StorageError::Refused(_))))
     }
 
     fn detach(&self, volume: &VolumeRef) -> Result<(), StorageError> {
