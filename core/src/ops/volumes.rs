@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::{CheckInput, Plan, Refusal, lookup, plan_parts};
 use crate::{
     calls::{Call, Image, NodeCall, VolumeCall},
-    devices::{DeviceChange, DiskSettings},
+    devices::{DeviceChange, DeviceName, DiskSettings},
     locks::{LockName, Locks},
     model::{Cluster, Disk, Instance},
     names::NodeName,
@@ -35,7 +35,7 @@ pub(super) fn allocate(
 ) -> Result<VolumeRef, Refusal> {
     let pool =
         cluster.pools.choose(request, instance.template, lookup::node(cluster, &instance.primary)?.group)?;
-    let info = (!pool.name.is_built_in() || request.adopt.is_some()).then(|| VolumeInfo {
+    let mut info = (!pool.name.is_built_in() || request.adopt.is_some()).then(|| VolumeInfo {
         kind: pool.kind,
         id: request.adopt.clone().unwrap_or_else(|| VolumeId::generate(pool.kind, cluster.uuid, name, index)),
         size_mib: instance.disks[index].size_mib,
@@ -45,11 +45,46 @@ pub(super) fn allocate(
         label: None,
         params: request.params.clone(),
     });
+    if let Some(info) = &mut info {
+        label_moved(cluster, instance, &instance.disks[index], info);
+    }
     let volume = VolumeRef { pool: pool.name.clone(), name, info: info.map(Arc::new) };
     if volume.is_adopted() {
         check_unused(cluster, instance, &volume)?;
     }
     Ok(volume)
+}
+
+/// Labels the first volume of a disk with the disk's name, by which some providers address it.
+pub(super) fn set_label(info: &mut VolumeInfo, name: Option<&str>) {
+    // `-s`, `--swap-size` and UEFI give these names to the disks of every instance.
+    if name.is_some_and(|name| ["sda", "sdb", super::instance::disks::FIRMWARE_STORE_NAME].contains(&name)) {
+        // An adopted volume is not known by a made-up label.
+        info.set_unique_label(name.filter(|_| !info.adopted));
+    } else {
+        info.label = name.map(str::to_owned);
+    }
+}
+
+/// Labels the volume into which a disk moves. Two pools may be on the same storage, where the label of a volume that still
+/// exists would address that one.
+fn label_moved(cluster: &Cluster, instance: &Instance, disk: &Disk, new: &mut VolumeInfo) {
+    let name = disk.name.as_ref().map(DeviceName::as_str).or(disk
+        .volume
+        .info
+        .as_ref()
+        .and_then(|it| it.label_stem()));
+    let owned =
+        cluster.instances.values().chain([instance]).flat_map(Instance::owned_volumes).map(|(_, it)| it);
+    let removed = cluster.cleanups.values().filter_map(|cleanup| {
+        if let Call::Node(_, NodeCall::DiskRemove { disk }) = &cleanup.call { Some(disk) } else { None }
+    });
+    let mut others = owned.chain(removed).filter_map(|it| it.info.as_deref());
+    if name.is_some() && others.any(|it| it.kind == new.kind && it.label.as_deref() == name) {
+        new.set_unique_label(name);
+    } else {
+        set_label(new, name);
+    }
 }
 
 /// Refuses to adopt a volume that has a disk, or is about to be removed. Two pools of a kind may be on the same storage, so

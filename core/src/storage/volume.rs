@@ -78,6 +78,29 @@ pub struct VolumeInfo {
     pub params: PoolParams,
 }
 
+impl VolumeInfo {
+    /// Returns the end of a label that only the volume with this serial has.
+    fn label_suffix(serial: Uuid) -> String {
+        format!("-{:08x}", serial.as_fields().0)
+    }
+
+    /// Returns the label without the suffix that makes it unique.
+    pub fn label_stem(&self) -> Option<&str> {
+        let label = self.label.as_deref()?;
+        Some(label.strip_suffix(&Self::label_suffix(self.serial)).unwrap_or(label))
+    }
+
+    /// Gives it a label that addresses no other volume.
+    pub(crate) fn set_unique_label(&mut self, stem: Option<&str>) {
+        self.label = stem.map(|stem| format!("{stem}{}", Self::label_suffix(self.serial)));
+    }
+
+    /// Whether a user has chosen its whole label, so that another volume may have it too.
+    pub fn may_share_label(&self) -> bool {
+        self.label.is_some() && self.label_stem() == self.label.as_deref()
+    }
+}
+
 impl VolumeRef {
     /// Names a file in the built-in pool of a template.
     pub fn new(template: DiskTemplate, name: Uuid) -> Self {
@@ -106,7 +129,9 @@ impl VolumeRef {
     pub fn sibling(&self, cluster: Uuid, name: Uuid, index: usize) -> Self {
         let info = self.info.as_deref().filter(|_| !self.pool.is_built_in()).map(|info| {
             let id = VolumeId::generate(info.kind, cluster, name, index);
-            Arc::new(VolumeInfo { id, adopted: false, serial: name, label: None, ..info.clone() })
+            let mut sibling = VolumeInfo { id, adopted: false, serial: name, ..info.clone() };
+            sibling.set_unique_label(info.label_stem());
+            Arc::new(sibling)
         });
         VolumeRef { pool: self.pool.clone(), name, info }
     }

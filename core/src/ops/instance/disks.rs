@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// The name of the UEFI variable store, for the commands that act on one replica or volume.
-const FIRMWARE_STORE_NAME: &str = "efivars";
+pub(crate) const FIRMWARE_STORE_NAME: &str = "efivars";
 /// The smallest volume. OVMF's variables take 528 KiB of it.
 const FIRMWARE_STORE_MIB: u64 = 1;
 
@@ -60,10 +60,8 @@ impl Draft<'_> {
         let disk = &mut self.instance.disks[index];
         if let Some(info) = disk.volume.info.as_mut().map(Arc::make_mut) {
             info.serial = disk.id;
-            // `-s` gives every instance the same names, and some providers name the volume after the disk.
-            info.label = Change::apply(&settings.name, &None)
-                .map(|name| name.to_string())
-                .filter(|name| !["sda", "sdb"].contains(&name.as_str()));
+            let name = Change::apply(&settings.name, &None);
+            volumes::set_label(info, name.as_ref().map(DeviceName::as_str));
         }
         if template.has_copies() && disk.is_local() && self.secondary.is_none() {
             let name = &self.instance.name;
@@ -107,7 +105,11 @@ impl Draft<'_> {
         let request =
             self.instance.disks.first().map(|disk| VolumeRequest::beside(&disk.volume)).unwrap_or_default();
         self.insert_volume(index, Slot::Firmware, FIRMWARE_STORE_MIB, &request, state)?;
-        self.instance.disks[index].name = name;
+        let store = &mut self.instance.disks[index];
+        if let Some(info) = store.volume.info.as_mut().map(Arc::make_mut) {
+            volumes::set_label(info, Some(FIRMWARE_STORE_NAME));
+        }
+        store.name = name;
         Ok(())
     }
 

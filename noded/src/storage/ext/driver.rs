@@ -194,7 +194,9 @@ impl PoolDriver for Ext {
             Ok(vec![format!("check whether volume {} is left in pool {}: {why}", volume.id(), volume.pool)])
         };
         // With a provider that names volumes after their disks, `create` may have failed on another instance's volume.
-        if has(UNCONFIRMED) && !has(CREATED) && volume.info.as_ref().is_some_and(|info| info.label.is_some())
+        if has(UNCONFIRMED)
+            && !has(CREATED)
+            && volume.info.as_ref().is_some_and(|info| info.may_share_label())
         {
             return unsure("its creation failed");
         }
