@@ -193,6 +193,18 @@ pub(super) fn kept(before: &Instance, after: &Instance) -> Vec<VolumeRef> {
     after.shared_volumes().filter(|volume| old.contains(&volume.name)).cloned().collect()
 }
 
+/// Has the running guest's node give up its exclusive access to those volumes, as for a migration. An ExtStorage provider
+/// that locks them would not let [`plan_sees`] attach them on the new primary.
+pub(super) fn plan_share(plan: Plan, before: &Instance, after: &Instance) -> Plan {
+    // A pool with a listing is asked without attaching anything.
+    let volumes = Vec::from_iter(kept(before, after).into_iter().filter(|volume| !volume.kind().lists));
+    if !before.up || volumes.is_empty() {
+        return plan;
+    }
+    let share = call(&before.primary, VolumeCall::Share { volumes: volumes.clone() });
+    plan.step(share, call(&before.primary, VolumeCall::Unshare { volumes }))
+}
+
 /// Checks that the new primary sees those volumes, so that no guest is stopped in vain.
 pub(super) fn plan_sees(plan: Plan, before: &Instance, after: &Instance) -> Plan {
     let present = |disk| Call::Node(after.primary.clone(), NodeCall::DiskPresent { disk, expected: None });

@@ -241,7 +241,11 @@ impl Operation for InstanceFailover {
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { before, after, spare, old_primary, storage_fence, recovery, warning } = checked;
-        let mut plan = volumes::plan_sees(Plan::new(), before, after);
+        let mut plan = Plan::new();
+        if matches!(old_primary, OldPrimary::Stops) && recovery.is_none() {
+            plan = volumes::plan_share(plan, before, after);
+        }
+        plan = volumes::plan_sees(plan, before, after);
         plan.warnings.extend(warning.clone());
         for copy in spare {
             plan = plan.cleanup(volumes::remove(&copy.node, &copy.volume));

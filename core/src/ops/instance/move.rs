@@ -161,13 +161,17 @@ impl Operation for InstanceMove {
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { before, after, .. } = checked;
-        let mut plan =
-            volumes::plan_sees(Plan { warnings: checked.warnings.clone(), ..Plan::new() }, before, after);
+        let is_online = lookup::node_online(given.cluster, &before.primary).is_ok();
+        let mut plan = Plan { warnings: checked.warnings.clone(), ..Plan::new() };
+        if is_online {
+            plan = volumes::plan_share(plan, before, after);
+        }
+        plan = volumes::plan_sees(plan, before, after);
         let copied = volumes::moved(before, after);
         for (_, disk) in &copied {
             plan = volumes::plan_disk(plan, after, disk);
         }
-        if lookup::node_online(given.cluster, &before.primary).is_ok() {
+        if is_online {
             // Also where nobody wants it up: a guest that runs all the same would write to what is copied.
             let timeout_ms = plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s);
             plan = plan_parts::plan_stop(plan, given.cluster, before, timeout_ms);
