@@ -150,11 +150,11 @@ impl GanetiConfig {
 
     fn defaults(&self, notes: &mut Assessment) -> Defaults {
         let (cluster, mut found) = (&self.cluster, Assessment::default());
-        let hv = params::hypervisor(self.inherited_hv(""), &mut found);
+        let hv = params::hypervisor(self.inherited_hv("")).assess("-H ", &mut found);
         let mut defaults = Defaults {
             hv: hv.without(|name| HvParams::def(name).map(|def| def.default) == hv.get(name)),
-            be: params::translate(&params::merge([&cluster.beparams.default]), "", &mut found),
-            nic: params::translate(&params::merge([&cluster.nicparams.default]), "", &mut found),
+            be: params::translate(&params::merge([&cluster.beparams.default])).assess("", &mut found),
+            nic: params::translate(&params::merge([&cluster.nicparams.default])).assess("", &mut found),
             ipolicy: policy(&cluster.ipolicy, notes),
             ..Defaults::default()
         };
@@ -165,10 +165,10 @@ impl GanetiConfig {
             names.sort_by_key(|name| rank(name).unwrap_or(usize::MAX));
         }
         for name in cluster.os_hvp.keys().chain(cluster.osparams.keys()) {
-            let own = params::hypervisor(self.inherited_hv(name), &mut found);
+            let own = params::hypervisor(self.inherited_hv(name)).assess("-H ", &mut found);
             let of_os = OsDefaults {
                 hv: own.without(|name| own.get(name) == hv.get(name)),
-                params: params::translate(&params::merge(cluster.osparams.get(name)), "", &mut found),
+                params: params::translate(&params::merge(cluster.osparams.get(name))).assess("", &mut found),
                 ..OsDefaults::default()
             };
             match OsName::parse(name) {

@@ -65,7 +65,7 @@ impl SourceNic {
         found: &mut Assessment,
     ) -> Option<Self> {
         let option = format!("--net {index}:modify,");
-        let params = params::translate(&params::merge([defaults, &nic.nicparams]), &option, found);
+        let params = params::translate(&params::merge([defaults, &nic.nicparams])).assess(&option, found);
         let mac = Mac::try_from(nic.mac.clone()).map_err(|why| {
             found.refuse(why, format!("change it in Ganeti: gnt-instance modify {option}mac=generate"))
         });
@@ -208,13 +208,12 @@ impl GanetiConfig {
                 "convert the guest to KVM, or install it again",
             );
         }
-        own.be =
-            params::translate(&params::merge([&cluster.beparams.default, &instance.beparams]), "-B ", found);
-        own.os = params::translate(
-            &params::merge(of_os(&cluster.osparams, &instance.os).chain([&instance.osparams])),
-            "-O ",
-            found,
-        );
+        own.be = params::translate(&params::merge([&cluster.beparams.default, &instance.beparams]))
+            .assess("-B ", found);
+        own.os = params::translate(&params::merge(
+            of_os(&cluster.osparams, &instance.os).chain([&instance.osparams]),
+        ))
+        .assess("-O ", found);
         if own.be.get("minmem") != own.be.get("maxmem") {
             found.note(
                 "minmem has no effect, because Muster does not balloon guests",

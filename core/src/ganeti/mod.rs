@@ -9,7 +9,7 @@ mod config;
 mod disks;
 mod guest;
 mod instance;
-mod params;
+pub(crate) mod params;
 pub mod sample;
 #[cfg(test)]
 mod tests;
@@ -20,7 +20,6 @@ pub use config::{AdminState, GanetiConfig};
 pub use disks::{SourceDisk, SourcePool, SourceVolume};
 pub use guest::SourceGuest;
 pub use instance::{SourceInstance, SourceNic};
-pub(crate) use params::{pin_machine, respell};
 
 /// The first VNC port of a node that is also in a Ganeti cluster. Ganeti assigns VNC and DRBD ports upwards from 11000.
 pub const VNC_PORT_FIRST: u16 = 14_000;

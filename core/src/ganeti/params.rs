@@ -1,4 +1,5 @@
-//! Translates Ganeti's parameters, some of whose values mean something else in Muster.
+//! Translates Ganeti's parameters, some of whose values mean something else in Muster. These are the only such rules, for
+//! `config.data`, runtime files and exports alike; their readers only word the remedies.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,38 @@ use crate::params::{
 /// The limits that Ganeti has unless a site changes them. With these, a busy guest never finishes migrating.
 const MIGRATION_DEFAULTS: [(&str, &str); 2] = [("migration_bandwidth", "32"), ("migration_downtime", "30")];
 
-pub(super) type Texts = BTreeMap<String, String>;
+pub(crate) type Texts = BTreeMap<String, String>;
+
+/// The reason why a parameter is not imported.
+pub(crate) enum Omission {
+    /// The instance works without it.
+    Harmless { what: String, why: &'static str },
+    /// Muster has no parameter of this name.
+    Unknown { why: String },
+    /// Muster cannot honour its value, but could the one in `instead`.
+    Unsupported { why: String, instead: &'static str },
+}
+
+/// The parameters that have an effect in Muster, and the others by name.
+pub(crate) struct Translated<T> {
+    pub(crate) accepted: Overrides<T>,
+    pub(crate) omitted: Vec<(String, Omission)>,
+}
+
+impl<T> Translated<T> {
+    /// Reports the omissions for a cluster that still runs. `option` sets such a parameter in Ganeti.
+    pub(super) fn assess(self, option: &str, found: &mut Assessment) -> Overrides<T> {
+        for (name, omission) in self.omitted {
+            let change = |value| format!("change it in Ganeti: gnt-instance modify {option}{name}={value}");
+            match omission {
+                Omission::Harmless { what, why } => found.note(format!("{what} is not imported"), why),
+                Omission::Unknown { why } => found.refuse(why, change("VALUE")),
+                Omission::Unsupported { why, instead } => found.refuse(why, change(instead)),
+            }
+        }
+        self.accepted
+    }
+}
 
 pub(super) fn text_of(value: &Value) -> String {
     if value.is_null() {
@@ -31,41 +63,41 @@ pub(super) fn merge<'a>(layers: impl IntoIterator<Item = &'a Values>) -> Texts {
     layers.into_iter().flatten().map(|(name, value)| (name.clone(), text_of(value))).collect()
 }
 
-/// Returns the values that have an effect in Muster, and reports the others. `option` sets one in Ganeti.
-pub(super) fn translate<T: ParamSet>(values: &Texts, option: &str, found: &mut Assessment) -> Overrides<T> {
-    let mut accepted = Overrides::default();
+/// Translates the parameters of any family but the hypervisor's.
+pub(crate) fn translate<T: ParamSet>(values: &Texts) -> Translated<T> {
+    let (mut accepted, mut omitted) = (Overrides::default(), Vec::new());
     for (name, value) in values {
         let def = T::def(name);
+        let mut omit = |omission| omitted.push((name.clone(), omission));
         if let Some(def) = def.filter(|def| def.support == Support::Ignored) {
             if value != def.default {
-                found.note(format!("{name}={value} is not imported"), def.doc);
+                omit(Omission::Harmless { what: format!("{name}={value}"), why: def.doc });
             }
             continue;
         }
+        let fixed = def.filter(|def| def.support == Support::Fixed);
         match ParamChange::from_pairs([(name, value)]).and_then(|change| accepted.changed(&change)) {
-            Ok(_) if value == RESET => found.note(
-                format!("{name}={value} is not imported"),
-                "in Muster, that value removes the parameter",
-            ),
-            Ok(_) if def.is_some_and(|def| def.support == Support::Fixed) => {}
+            // The value may be a private one.
+            Ok(_) if value == RESET => omit(Omission::Harmless {
+                what: name.clone(),
+                why: "in Muster, its value removes a parameter",
+            }),
+            Ok(_) if fixed.is_some() => {}
             Ok(more) => accepted = more,
+            Err(why) if T::expand(name).is_err() => omit(Omission::Unknown { why: why.0 }),
             Err(why) => {
-                let value =
-                    def.filter(|def| def.support == Support::Fixed).map_or("VALUE", |def| def.default);
-                found.refuse(
-                    why.0,
-                    format!("change it in Ganeti: gnt-instance modify {option}{name}={value}"),
-                );
+                omit(Omission::Unsupported { why: why.0, instead: fixed.map_or("VALUE", |def| def.default) })
             }
         }
     }
-    accepted
+    Translated { accepted, omitted }
 }
 
 /// Translates hypervisor parameters, without pinning Ganeti's machine.
-pub(super) fn hypervisor(mut values: Texts, found: &mut Assessment) -> Overrides<HvParams> {
-    let given = values.clone();
+pub(super) fn hypervisor(mut values: Texts) -> Translated<HvParams> {
+    let (given, mut omitted) = (values.clone(), Vec::new());
     let value = |name: &str| given.get(name).map_or("", String::as_str);
+    let mut omit = |name: &str, omission| omitted.push((name.to_owned(), omission));
     values.retain(|name, own| {
         let is_unused = (name.starts_with("spice_") && name != "spice_bind")
             || (name.starts_with("vnc_")
@@ -76,30 +108,38 @@ pub(super) fn hypervisor(mut values: Texts, found: &mut Assessment) -> Overrides
     });
     // The arguments may hold secrets.
     if values.remove("kvm_extra").is_some_and(|extra| HvParams::canonical("kvm_extra", &extra).is_err()) {
-        found.refuse(
-            "kvm_extra has other QEMU arguments than -device virtio-rng-pci",
-            "change it in Ganeti: gnt-instance modify -H kvm_extra=",
-        );
+        let why = "kvm_extra has other QEMU arguments than -device virtio-rng-pci".to_owned();
+        omit("kvm_extra", Omission::Unsupported { why, instead: "" });
     }
     // So may a URL.
     for name in
         ["cdrom_image_path", "cdrom2_image_path"].into_iter().filter(|name| value(name).contains("://"))
     {
         values.remove(name);
-        found.refuse(
-            format!("{name} is a URL"),
-            format!("change it in Ganeti: gnt-instance modify -H {name}=FILE"),
-        );
+        omit(name, Omission::Unsupported { why: format!("{name} is a URL"), instead: "FILE" });
     }
     if values.remove("migration_mode").is_some_and(|mode| mode != "live") {
-        found.note("migration_mode is not imported", "migrations are always live");
+        omit(
+            "migration_mode",
+            Omission::Harmless { what: "migration_mode".to_owned(), why: "migrations are always live" },
+        );
     }
     respell(&mut values);
-    translate(&values, "-H ", found)
+    let rest = translate(&values);
+    omitted.extend(rest.omitted);
+    Translated { accepted: rest.accepted, omitted }
 }
 
 /// Translates the effective hypervisor parameters of an instance into those that give it the same machine.
-pub(super) fn machine(mut values: Texts, found: &mut Assessment) -> Overrides<HvParams> {
+pub(crate) fn of_instance(mut values: Texts) -> Translated<HvParams> {
+    pin_machine(&mut values);
+    let Translated { accepted, omitted } = hypervisor(values);
+    let accepted = accepted.without(|name| HvParams::def(name).is_some_and(|def| def.is_cluster_only));
+    Translated { accepted, omitted }
+}
+
+/// Translates like [`of_instance`], and assesses whether the machine can be taken over in place.
+pub(super) fn machine(values: Texts, found: &mut Assessment) -> Overrides<HvParams> {
     let value = |name: &str| values.get(name).map_or("", String::as_str);
     if value("kvm_extra").contains("virtio-rng-pci,") {
         found.reboot("the random number generator of kvm_extra has options", "import it with a reboot");
@@ -108,9 +148,7 @@ pub(super) fn machine(mut values: Texts, found: &mut Assessment) -> Overrides<Hv
             "it gets the first free PCI slot, and no rate limit",
         );
     }
-    pin_machine(&mut values);
-    let own =
-        hypervisor(values, found).without(|name| HvParams::def(name).is_some_and(|def| def.is_cluster_only));
+    let own = of_instance(values).assess("-H ", found);
     let hv = crate::params::resolve(&[&own]);
     if hv.machine_version.chipset() != Chipset::Pc {
         found.refuse(
@@ -134,7 +172,7 @@ pub(super) fn machine(mut values: Texts, found: &mut Assessment) -> Overrides<Hv
 }
 
 /// Replaces the hypervisor values that Ganeti reads differently with what they mean there.
-pub(crate) fn respell(values: &mut Texts) {
+fn respell(values: &mut Texts) {
     let value = |name: &str| values.get(name).map_or("", String::as_str);
     for (applies, name, meaning) in [
         (value("disk_cache") == "default", "disk_cache", "writeback"),
@@ -149,7 +187,7 @@ pub(crate) fn respell(values: &mut Texts) {
 }
 
 /// Adds the hypervisor values that Ganeti's machine implies.
-pub(crate) fn pin_machine(values: &mut Texts) {
+fn pin_machine(values: &mut Texts) {
     let value = |name: &str| values.get(name).map_or("", String::as_str);
     let layout =
         if value("kvm_extra").trim().is_empty() { MachineLayout::Ganeti } else { MachineLayout::GanetiRng };

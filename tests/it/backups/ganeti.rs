@@ -57,7 +57,7 @@ fn the_import_script_restores_the_dumps_and_the_settings_are_kept() {
     let site = Site::new();
     let cluster = &site.cluster;
     cluster.script(1, "instance-add-pre.d", "10-show", "env; cat $GANETI_OPERATION_PATH");
-    site.import("").exits(0).says(&["use_chroot is stored but has no effect", "novelty=7 is not imported"]);
+    site.import("").exits(0).says(&["use_chroot=True is not imported", "novelty is not imported"]);
     cluster
         .ok(&format!("job info --json {}", cluster.last_job().id))
         .says(&["SRC_IMAGE=first.snap"])
@@ -103,7 +103,9 @@ fn raw_dumps_are_copied_to_any_node_if_they_fit() {
 #[test]
 fn unsupported_settings_are_named_and_can_be_overridden() {
     let site = Site::new();
-    let config = CONFIG.replace("vnc_tls = False", "vnc_tls = True").replace("bridged", "openvswitch");
+    let config = CONFIG
+        .replace("vnc_tls = False", "vnc_tls = True\nvnc_bind_address = 127.0.0.1")
+        .replace("bridged", "openvswitch");
     site.write(
         "config.ini",
         config.replace("network = None", "network = lan").replace("paravirtual", "scsi-hd"),
@@ -148,4 +150,13 @@ fn damaged_exports_and_failing_scripts_create_nothing() {
     site.cluster.ok(&format!("cluster modify --disallow-path {}", site.export.display()));
     site.import("").exits(1).says(&["--allow-path"]);
     assert_eq!(list(&site.cluster, "instance list", "name"), "");
+}
+
+#[test]
+fn unused_and_default_parameters_are_dropped_as_from_config_data() {
+    let site = Site::new();
+    let more = "spice_bind =\nspice_tls_ciphers = HIGH:-DES:-3DES:-EXPORT:-ADH\nmigration_downtime = 30";
+    site.write("config.ini", CONFIG.replace("novelty = 7", more));
+    site.import("").exits(0).does_not_say("spice");
+    assert_eq!(list(&site.cluster, "instance list", "hv/migration_downtime"), "0");
 }

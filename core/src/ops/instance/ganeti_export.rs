@@ -12,12 +12,13 @@ use uuid::Uuid;
 use crate::{
     calls::DumpName,
     devices::{DISKS_MAX, DeviceName, Mac, NICS_MAX, Slot},
-    ganeti,
+    ganeti::params::{self, Omission, Translated},
     model::{Cluster, Export, ExportedDisk, ExportedNic, InstanceParams, backup::manifest},
     names::{InstanceName, NetworkName, OsName},
     ops::{Change, DISK_MIB_MAX, ImportSource, InstanceAdd},
-    params::{DiskType, Overrides, ParamChange, ParamSet, Params, RESET, Support, resolve, shown},
+    params::{DiskType, HvParams, Overrides, ParamChange, ParamSet, RESET, resolve, shown},
     tags::{Tag, Tags},
+    text::visible_line,
 };
 
 /// Ganeti writes about 160 keys for the largest instance. The limit bounds the warnings and errors.
@@ -158,7 +159,7 @@ impl Translation<'_> {
 
     fn instance_params(&mut self, ini: &Ini, instance: &Section) -> Result<InstanceParams, String> {
         let pairs = |name| Section::of(ini, name).map(|section| section.pairs);
-        let hv = self.hypervisor_pairs(instance, pairs("hypervisor")?);
+        let hv = self.hypervisor(instance, pairs("hypervisor")?);
         let mut be = pairs("backend")?;
         be.remove("memory");
         // Old releases wrote these only in [instance].
@@ -171,77 +172,52 @@ impl Translation<'_> {
         // A name that is in both sections stays private.
         public.retain(|name, _| !private.contains_key(name));
         Ok(InstanceParams {
-            hv: self.table_params(hv, &op.hv, "-H ")?,
-            be: self.table_params(be, &op.be, "-B ")?,
-            os: self.params(public, &op.os_params, "-O ")?,
-            os_private: self.params(private, &op.os_params_private, "--os-parameters-private ")?,
+            hv,
+            be: self.accept(params::translate(&be), &op.be, "-B "),
+            os: self.accept(params::translate(&public), &op.os_params, "-O "),
+            os_private: self.accept(
+                params::translate(&private),
+                &op.os_params_private,
+                "--os-parameters-private ",
+            ),
         })
     }
 
-    fn hypervisor_pairs(&mut self, instance: &Section, mut pairs: Pairs) -> Pairs {
+    fn hypervisor(&mut self, instance: &Section, mut pairs: Pairs) -> Overrides<HvParams> {
         if let Some(other) = instance.get("hypervisor").filter(|name| *name != "kvm" && !pairs.is_empty()) {
             let names = Vec::from_iter(pairs.keys().map(|name| shown(name))).join(", ");
             self.warnings
                 .push(format!("the parameters of hypervisor {} are not imported: {names}", shown(other)));
-            return Pairs::new();
+            return Overrides::default();
         }
         pairs.values_mut().filter(|value| *value == "None").for_each(String::clear);
-        ganeti::respell(&mut pairs);
-        ganeti::pin_machine(&mut pairs);
-        if self.op.hv.get("machine_version").is_some_and(|it| it == RESET || it.contains("q35")) {
-            pairs.remove("machine_layout");
-        }
-        pairs
+        let is_q35 = self.op.hv.get("machine_version").is_some_and(|it| it == RESET || it.contains("q35"));
+        self.accept(params::of_instance(pairs), &self.op.hv, "-H ")
+            .without(|name| is_q35 && name == "machine_layout")
     }
 
-    /// Translates a family that has a table. No request can override an unknown name, so that only gets a warning.
-    fn table_params<T: Params>(
+    /// Returns the parameters that the request does not override, and reports those of them that are omitted. `flag`
+    /// precedes such an override.
+    fn accept<T: ParamSet>(
         &mut self,
-        mut pairs: Pairs,
+        found: Translated<T>,
         requested: &ParamChange<T>,
         flag: &str,
-    ) -> Result<Overrides<T>, String> {
-        pairs.retain(|name, value| match T::def(name).filter(|def| !def.is_cluster_only) {
-            Some(def) => matches!(def.support, Support::Honoured(_)) || def.default != value,
-            None => {
-                let (kind, name, value) = (T::NAME, shown(name), shown(value));
-                self.warnings.push(format!(
-                    "{kind} parameter {name}={value} is not imported: instances have no such parameter"
-                ));
-                false
-            }
-        });
-        self.params(pairs, requested, flag)
-    }
-
-    /// Validates the parameters that the request does not override. `flag` precedes such an override.
-    fn params<T: ParamSet>(
-        &mut self,
-        mut pairs: Pairs,
-        requested: &ParamChange<T>,
-        flag: &str,
-    ) -> Result<Overrides<T>, String> {
-        pairs.retain(|name, _| requested.get(name).is_none());
-        pairs.retain(|name, value| {
-            let why = match ParamChange::<T>::from_pairs([(name, &*value)]) {
-                Ok(_) if value == RESET => {
-                    self.warnings.push(format!(
-                        "{} parameter {name} is not imported: Muster cannot store its value",
-                        T::KIND
-                    ));
-                    return false;
-                }
-                Ok(change) => {
-                    self.warnings.extend(change.warnings());
-                    return true;
-                }
-                Err(why) if T::expand(name).is_ok() => format!("{why} ({flag}{name}={RESET} overrides it)"),
-                Err(why) => why.0,
+    ) -> Overrides<T> {
+        for (name, omission) in found.omitted.into_iter().filter(|(name, _)| requested.get(name).is_none()) {
+            let mut warn = |what: &str, why: &str| {
+                self.warnings.push(visible_line(&format!("{} is not imported: {why}", shown(what))))
             };
-            self.obstacles.push(why);
-            false
-        });
-        Overrides::from_pairs(pairs).map_err(|why| why.0)
+            match omission {
+                Omission::Harmless { what, why } => warn(&what, why),
+                // No request could override it.
+                Omission::Unknown { why } => warn(&name, &why),
+                Omission::Unsupported { why, .. } => {
+                    self.obstacles.push(format!("{why} ({flag}{name}={RESET} overrides it)"))
+                }
+            }
+        }
+        found.accepted.without(|name| requested.get(name).is_some())
     }
 
     fn nic(&mut self, instance: &Section, index: u8, slot: Slot) -> Result<ExportedNic, String> {
@@ -263,7 +239,7 @@ impl Translation<'_> {
             mac: instance.required(&key("mac"), "a unicast MAC address", Mac::parse)?,
             ip: instance.optional(&key("ip"), "an IP address", parsed::<IpAddr>)?.map(|ip| ip.to_canonical()),
             network,
-            params: self.params(pairs, &requested.params, &format!("--net {index}:"))?,
+            params: self.accept(params::translate(&pairs), &requested.params, &format!("--net {index}:")),
         })
     }
 
