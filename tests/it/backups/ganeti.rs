@@ -160,3 +160,23 @@ fn unused_and_default_parameters_are_dropped_as_from_config_data() {
     site.import("").exits(0).does_not_say("spice");
     assert_eq!(list(&site.cluster, "instance list", "hv/migration_downtime"), "0");
 }
+
+#[test]
+fn values_that_ovfconverter_leaves_open_get_the_defaults() {
+    let site = Site::new();
+    site.write("disk.raw", vec![1; MIB]);
+    let config = "[instance]\nname = My Appliance\nhypervisor = auto\ndisk_count = 1\ndisk0_dump = disk.raw\ndisk0_size = 1\n\
+        nic_count = 2\nnic0_mode = bridged\nnic0_mac = auto\nnic0_ip = none\nnic0_link = br5\nnic0_network = auto\n\
+        nic1_mode = auto\nnic1_mac = auto\nnic1_ip = auto\nnic1_link = auto\nnic1_network = auto\n\
+        [backend]\nvcpus = auto\nmemory = 64\nauto_balance = auto\n[export]\nos = none\nversion = 0\n";
+    site.write("config.ini", config.replace("nic1_mac = auto", "nic1_mac = 0800"));
+    site.import("--raw").exits(1).says(&["invalid nic1_mac = 0800"]);
+    site.import("--raw --dry-run --net 1:mac=generate").exits(0);
+    site.write("config.ini", config);
+    site.import("--raw").exits(0);
+    assert_eq!(
+        list(&site.cluster, "instance list", "be/maxmem,be/vcpus,nic.modes,nic.link/0"),
+        "64:1:bridged,user:br5"
+    );
+    assert!(site.cluster.instance("web1").nics.iter().all(|nic| !nic.mac.starts_with("aa:00:00:00:00:0")));
+}

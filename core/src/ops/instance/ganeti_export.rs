@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use crate::{
     calls::DumpName,
-    devices::{DISKS_MAX, DeviceName, Mac, NICS_MAX, Slot},
+    devices::{DISKS_MAX, DeviceName, Mac, MacRequest, NICS_MAX, NicSettings, Slot},
     ganeti::params::{self, Omission, Translated},
     model::{Cluster, Export, ExportedDisk, ExportedNic, InstanceParams, backup::manifest},
     names::{InstanceName, NetworkName, OsName},
@@ -31,6 +31,9 @@ pub struct GanetiExport {
     pub dumps: Vec<DumpName>,
     pub warnings: Vec<String>,
 }
+
+/// Ganeti's `ovfconverter` writes this for each value that an appliance leaves open.
+const AUTO: &str = "auto";
 
 type Pairs = BTreeMap<String, String>;
 
@@ -52,6 +55,15 @@ impl Section {
     /// Returns a value, unless it is empty or Python's `None`.
     fn get(&self, key: &str) -> Option<&str> {
         self.pairs.get(key).map(String::as_str).filter(|value| !["", "None"].contains(value))
+    }
+
+    /// Clears a value that is left open, or that the request overrides, so that it is not validated.
+    fn forget(&mut self, key: &str, open: &[&str], is_overridden: bool) {
+        let is_moot =
+            |value: &&mut String| is_overridden || open.iter().any(|it| it.eq_ignore_ascii_case(value));
+        if let Some(value) = self.pairs.get_mut(key).filter(is_moot) {
+            "None".clone_into(value);
+        }
     }
 
     fn optional<T>(
@@ -88,6 +100,8 @@ struct Translation<'a> {
     /// The settings that the request must override.
     obstacles: Vec<String>,
     warnings: Vec<String>,
+    /// The NICs without a MAC address.
+    unaddressed: Vec<usize>,
 }
 
 impl InstanceAdd {
@@ -101,12 +115,16 @@ impl InstanceAdd {
         ini.set_inline_comment_symbols(Some(&[]));
         ini.set_multiline(true);
         ini.read(text.to_owned())?;
-        let translation =
-            Translation { cluster, op: self, source, obstacles: Vec::new(), warnings: Vec::new() };
+        let (obstacles, warnings, unaddressed) = Default::default();
+        let mut translation = Translation { cluster, op: self, source, obstacles, warnings, unaddressed };
         let (export, ganeti) = translation.export(&ini)?;
         let mut source =
             ImportSource { found: Some(Box::new(export)), ganeti: Some(Box::new(ganeti)), ..source.clone() };
         source.expect_nics(cluster);
+        for index in translation.unaddressed {
+            self.nics.resize(self.nics.len().max(index + 1), NicSettings::default());
+            self.nics[index].mac.get_or_insert(MacRequest::Generate);
+        }
         if source.runs_script() {
             self.primary.get_or_insert_with(|| source.node.clone());
         }
@@ -116,8 +134,10 @@ impl InstanceAdd {
 }
 
 impl Translation<'_> {
-    fn export(mut self, ini: &Ini) -> Result<(Export, GanetiExport), String> {
-        let (head, instance) = (Section::of(ini, "export")?, Section::of(ini, "instance")?);
+    fn export(&mut self, ini: &Ini) -> Result<(Export, GanetiExport), String> {
+        let (mut head, mut instance) = (Section::of(ini, "export")?, Section::of(ini, "instance")?);
+        head.forget("os", &[], self.op.os.is_some());
+        self.forget_open(&mut instance);
         head.required("version", "0", |version| (version == "0").then_some(()))?;
         let params = self.instance_params(ini, &instance)?;
         let disk_count = instance.count("disk_count", DISKS_MAX)?;
@@ -136,7 +156,10 @@ impl Translation<'_> {
             uuid: Uuid::nil(),
             owner: None,
             is_missing: false,
-            instance: instance.required("name", "a host name", |name| InstanceName::parse(name).ok())?,
+            // An appliance may have any name, and the request has the one that counts.
+            instance: instance.required("name", "a name", |name| {
+                Some(InstanceName::parse(name).unwrap_or_else(|_| self.op.name.clone()))
+            })?,
             node: self.source.node.clone(),
             path: self.source.export.clone(),
             disks,
@@ -154,14 +177,40 @@ impl Translation<'_> {
             return Err(self.obstacles.join("; "));
         }
         manifest::check_settings(&export).map_err(|why| why.to_string())?;
-        Ok((export, GanetiExport { dumps, warnings: self.warnings }))
+        Ok((export, GanetiExport { dumps, warnings: std::mem::take(&mut self.warnings) }))
+    }
+
+    /// Clears the values of the section `instance` that say nothing, or that the request overrides.
+    fn forget_open(&self, instance: &mut Section) {
+        for key in ["hypervisor", "memory", "vcpus"] {
+            instance.forget(key, &[AUTO], false);
+        }
+        for index in 0..NICS_MAX {
+            let requested = self.op.nics.get(index).cloned().unwrap_or_default();
+            let mut forget = |name: &str, open, is_overridden| {
+                instance.forget(&format!("nic{index}_{name}"), open, is_overridden)
+            };
+            forget("mac", &[AUTO, "generate"], requested.mac.is_some());
+            forget("ip", &[AUTO, "none"], requested.ip.is_some() || self.source.omitted.ip);
+            forget("network", &[AUTO, "none"], requested.network.is_some() || self.source.omitted.network);
+            forget("name", &[], requested.name.is_some());
+            for name in ["mode", "link", "vlan"] {
+                forget(name, &[AUTO], false);
+            }
+        }
+        for (index, requested) in self.op.disks.iter().enumerate() {
+            instance.forget(&format!("disk{index}_name"), &[], requested.name.is_some());
+        }
     }
 
     fn instance_params(&mut self, ini: &Ini, instance: &Section) -> Result<InstanceParams, String> {
         let pairs = |name| Section::of(ini, name).map(|section| section.pairs);
         let hv = self.hypervisor(instance, pairs("hypervisor")?);
         let mut be = pairs("backend")?;
-        be.remove("memory");
+        be.retain(|_, value| value != AUTO);
+        if let Some(memory) = be.remove("memory") {
+            be.entry("maxmem".to_owned()).or_insert(memory);
+        }
         // Old releases wrote these only in [instance].
         for (name, key) in [("maxmem", "memory"), ("vcpus", "vcpus")] {
             if let Some(value) = instance.get(key) {
@@ -223,9 +272,12 @@ impl Translation<'_> {
     fn nic(&mut self, instance: &Section, index: u8, slot: Slot) -> Result<ExportedNic, String> {
         let key = |name: &str| format!("nic{index}_{name}");
         let requested = self.op.nics.get(usize::from(index)).cloned().unwrap_or_default();
-        let is_kept = requested.network.is_none() && !self.source.omitted.network;
-        let network =
-            instance.get(&key("network")).filter(|_| is_kept).and_then(|id| self.network(id, index));
+        let network = instance.get(&key("network")).and_then(|id| self.network(id, index));
+        if !instance.pairs.contains_key(&key("mac")) {
+            return Err(format!("{} is missing in [instance]", key("mac")));
+        }
+        let mac = instance.optional(&key("mac"), "a unicast MAC address", Mac::parse)?;
+        self.unaddressed.extend(mac.is_none().then_some(usize::from(index)));
         // A network supplies the parameters of its NICs.
         let has_params = network.is_none() && !matches!(requested.network, Some(Change::Set(_)));
         let pair = |name: &str| {
@@ -236,7 +288,8 @@ impl Translation<'_> {
         Ok(ExportedNic {
             name: instance.optional(&key("name"), "a device name", DeviceName::parse)?,
             slot,
-            mac: instance.required(&key("mac"), "a unicast MAC address", Mac::parse)?,
+            // The request replaces this stand-in.
+            mac: mac.unwrap_or(Mac([0xaa, 0, 0, 0, 0, index])),
             ip: instance.optional(&key("ip"), "an IP address", parsed::<IpAddr>)?.map(|ip| ip.to_canonical()),
             network,
             params: self.accept(params::translate(&pairs), &requested.params, &format!("--net {index}:")),
