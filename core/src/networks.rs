@@ -1,5 +1,7 @@
 //! Networks: address ranges that are connected to node groups, and from which instances get their addresses.
 
+mod rules;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,

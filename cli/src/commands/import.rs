@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use muster_core::{
     ganeti::{Reason, SourceCluster, VNC_PORT_FIRST, Verdict},
     lint::GanetiPresence,
-    ops::{GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport},
+    ops::{GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, try_import},
 };
 use muster_host::{
     Config, Daemon,
@@ -95,6 +95,7 @@ fn check(copy: Option<&Path>, hooks_dir: Option<PathBuf>) -> Result<Check, Strin
             }),
         }
     }
+    try_import(&config, &cluster, &mut instances);
     if let Some(named) = &hooks_dir {
         std::fs::read_dir(named).map_err(|why| format!("cannot read {}: {why}", named.display()))?;
     }

@@ -49,7 +49,7 @@ impl Assessment {
         (!reasons.is_empty()).then(|| reasons.join("; "))
     }
 
-    pub(super) fn add(&mut self, allows: Verdict, reason: impl AsRef<str>, remedy: impl AsRef<str>) {
+    pub(crate) fn add(&mut self, allows: Verdict, reason: impl AsRef<str>, remedy: impl AsRef<str>) {
         let new = Reason {
             allows,
             reason: text::visible_line(reason.as_ref()),

@@ -1,9 +1,6 @@
 //! Translates the cluster-wide part of Ganeti's configuration.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    net::IpAddr,
-};
+use std::{collections::BTreeSet, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -17,10 +14,10 @@ use crate::{
     groups::Group,
     ipolicy::{InstancePolicy, PolicyChange},
     model::{Defaults, OsDefaults},
-    names::{ClusterName, GroupName, NetworkName, NodeName, OsName},
-    networks::{Connection, LinkMode, MacPrefix, Network, RESERVED_MAX, Subnet, Subnet6},
+    names::{ClusterName, GroupName, NodeName, OsName},
+    networks::Network,
     node_access::FilePath,
-    params::{HvParams, NicParams, Overrides, ParamSet, ParamValue, resolve},
+    params::{HvParams, ParamSet, resolve},
     tags::Tags,
 };
 
@@ -97,18 +94,7 @@ impl GanetiConfig {
                 }
             }
         }
-        let network = |uuid: &Uuid| {
-            let network = self.network(*uuid, &mut notes);
-            network
-                .map_err(|why| {
-                    notes.note(
-                        format!("network {} is not imported: {why}", self.networks[uuid].name),
-                        "change it in Ganeti",
-                    )
-                })
-                .ok()
-        };
-        let networks = self.networks.keys().filter_map(network).collect();
+        let networks = self.importable_networks(&mut notes);
         let nodes = Vec::from_iter(self.nodes.values().map(|node| SourceNode {
             name: node.name.clone(),
             group: node.group,
@@ -146,6 +132,11 @@ impl GanetiConfig {
             instances: listed.collect(),
             notes,
         }
+    }
+
+    /// Iterates over the nodes, each with its primary address.
+    pub(crate) fn node_addresses(&self) -> impl Iterator<Item = (&NodeName, IpAddr)> {
+        self.nodes.values().map(|node| (&node.name, node.primary_ip))
     }
 
     fn defaults(&self, notes: &mut Assessment) -> Defaults {
@@ -200,50 +191,6 @@ impl GanetiConfig {
             })
         });
         groups.collect()
-    }
-
-    pub(super) fn network(
-        &self,
-        uuid: Uuid,
-        notes: &mut Assessment,
-    ) -> Result<Network, Box<dyn std::error::Error>> {
-        let source = self.networks.get(&uuid).ok_or("it is not in the configuration")?;
-        if crate::names::is_none(&source.name) {
-            return Err("its name means no network".into());
-        }
-        let mut network = Network {
-            uuid,
-            name: NetworkName::parse(&source.name)?,
-            subnet: Subnet::parse(&source.network)?,
-            gateway: source.gateway,
-            subnet6: source.network6.as_deref().map(Subnet6::parse).transpose()?,
-            gateway6: source.gateway6,
-            mac_prefix: source.mac_prefix.as_deref().map(MacPrefix::parse).transpose()?,
-            reserved: BTreeSet::new(),
-            groups: BTreeMap::new(),
-            dns: Vec::new(),
-            tags: notes.tags(&source.tags),
-        };
-        let marks = (network.subnet.first()..=network.subnet.last())
-            .zip(source.ext_reservations.iter().flat_map(|it| it.bytes()));
-        network.reserved = marks
-            .filter(|(ip, mark)| *mark == b'1' && network.withheld((*ip).into()).is_none())
-            .map(|(ip, _)| ip)
-            .collect();
-        if network.reserved.len() > RESERVED_MAX {
-            return Err(format!("it has more than {RESERVED_MAX} reserved addresses").into());
-        }
-        for (group, values) in
-            self.nodegroups.iter().filter_map(|(id, it)| Some((id, it.networks.get(&uuid)?)))
-        {
-            let nic: NicParams = resolve(&[&Overrides::from_pairs(params::merge([values]))?]);
-            nic.check()?;
-            let mode = LinkMode::parse(nic.mode.as_str()).ok_or("it is neither bridged nor routed")?;
-            network
-                .groups
-                .insert(*group, Connection { mode, link: nic.link_text().to_owned(), vlan: nic.vlan.show() });
-        }
-        Ok(network)
     }
 
     fn note_lacking(&self, notes: &mut Assessment) {

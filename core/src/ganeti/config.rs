@@ -39,6 +39,8 @@ pub struct GanetiConfig {
     pub(super) disks: BTreeMap<Uuid, Disk>,
     #[serde(default)]
     pub(super) filters: Names,
+    #[serde(skip)]
+    pub(super) translated_networks: super::networks::Networks,
 }
 
 #[derive(Deserialize)]
@@ -248,8 +250,9 @@ impl GanetiConfig {
                 format % 100
             ));
         }
-        let config: GanetiConfig = decode(json).map_err(damaged)?;
+        let mut config: GanetiConfig = decode(json).map_err(damaged)?;
         config.check_references().map_err(damaged)?;
+        config.translated_networks = config.translate_networks();
         Ok(config)
     }
 

@@ -161,14 +161,14 @@ impl GanetiConfig {
     fn nic(&self, (index, nic): (usize, &config::Nic), found: &mut Assessment) -> Option<SourceNic> {
         let remedy = "change the network in Ganeti, or take the NIC out of it";
         let network = nic.network.and_then(|uuid| {
-            self.network(uuid, &mut Assessment::default())
+            self.network(uuid)
                 .map_err(|why| {
                     found.refuse(format!("the network of NIC {index} cannot be imported: {why}"), remedy)
                 })
                 .ok()
         });
         Some(SourceNic {
-            network: network.map(|it| it.name),
+            network: network.map(|it| it.name.clone()),
             ..SourceNic::of(index, nic, &self.cluster.nicparams.default, found)?
         })
     }

@@ -9,6 +9,7 @@ mod config;
 mod disks;
 mod guest;
 mod instance;
+mod networks;
 pub(crate) mod params;
 pub mod sample;
 #[cfg(test)]

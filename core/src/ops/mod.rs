@@ -565,6 +565,7 @@ pub(crate) use cluster::master_failover::master_edits;
 pub use cluster::modify::OnErrorChange;
 pub use cluster::reconcile::Reconciliation;
 pub use cluster::roll::RollAction;
+pub use ganeti::trial::try_import;
 pub use hooks::directories::{hook_directories, used_directories};
 pub use hooks::unused_directory::UnusedDirectory;
 pub use instance::hotplug::Hotplug;

@@ -15,7 +15,7 @@ use crate::{
     model::{Cluster, Defaults, OS_DEFAULTS_MAX},
     networks::Network,
     node_access::ALLOWED_ITEMS_MAX,
-    ops::{Plan, Refusal, cluster::defaults},
+    ops::{Plan, Refusal, cluster::defaults, network::add},
     params::{ParamError, resolve},
     storage::{Pool, PoolName, PoolParams},
     tags::{Tagged, Tags},
@@ -186,18 +186,18 @@ impl Merge {
             .or(self.cluster.network_named(&source.name))
             .unwrap_or(&source)
             .clone();
-        let conflicts = |other: &&Network| match other.uuid == own.uuid {
-            true => other.subnet != source.subnet,
-            false => {
-                other.subnet.overlaps(source.subnet)
-                    || other.subnet6.zip(source.subnet6).is_some_and(|(a, b)| a.overlaps(b))
-            }
-        };
-        if let Some(other) = self.cluster.networks.values().find(conflicts) {
-            self.plan.warnings.push(format!(
-                "network {} ({}) is not imported: it conflicts with network {} ({})",
-                source.name, source.subnet, other.name, other.subnet
-            ));
+        let other_subnet = (own.subnet != source.subnet)
+            .then(|| Refusal(format!("network {} here has the subnet {}", own.name, own.subnet)));
+        let candidate = Network { uuid: own.uuid, ..source.clone() };
+        let conflict = other_subnet.or_else(|| {
+            add::check_addresses(&self.cluster, &candidate)
+                .and(add::check_gateways(&self.cluster, &candidate))
+                .err()
+        });
+        if let Some(why) = conflict {
+            self.plan
+                .warnings
+                .push(format!("network {} ({}) is not imported: {why}", source.name, source.subnet));
             return Ok(());
         }
         own.reserved.extend(

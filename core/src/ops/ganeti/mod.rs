@@ -14,3 +14,4 @@ pub(super) mod import;
 mod merge;
 #[cfg(test)]
 mod tests;
+pub(super) mod trial;

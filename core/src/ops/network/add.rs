@@ -10,7 +10,7 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, Instance},
     names::NetworkName,
-    networks::{DNS_MAX, MacPrefix, Network, RESERVED_MAX, Subnet, Subnet6},
+    networks::{MacPrefix, Network, Subnet, Subnet6},
     ops::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
         examples, hooks, plan_parts,
@@ -38,59 +38,9 @@ pub struct NetworkAdd {
     pub dns: Vec<IpAddr>,
 }
 
-/// Refuses what a network can't be by itself: routers and reserved addresses that are not its own.
-pub(crate) fn check_itself(network: &Network) -> Result<(), Refusal> {
-    let (name, subnet) = (&network.name, network.subnet);
-    let host = |ip: Ipv4Addr| subnet.contains(ip) && ip != subnet.first() && ip != subnet.last();
-    if let Some(gateway) = network.gateway.filter(|gateway| !host(*gateway)) {
-        return Err(Refusal(format!(
-            "the gateway {gateway} is not a host address in network {name} ({subnet})"
-        )));
-    }
-    if network.dns.len() > DNS_MAX {
-        return Err(Refusal(format!("network {name} can have at most {DNS_MAX} name servers")));
-    }
-    if let Some(server) = network.dns.iter().find(|ip| ip.is_unspecified() || ip.is_multicast()) {
-        return Err(Refusal(format!("the name server {server} is not a host address")));
-    }
-    match (network.gateway6, network.subnet6) {
-        (Some(gateway), None) => {
-            return Err(Refusal(format!("network {name} has no IPv6 subnet for the gateway {gateway}")));
-        }
-        // Unlike in IPv4, routers also answer at their link-local address and at the first one of the subnet (RFC 4291).
-        (Some(gateway), Some(range)) if !range.contains(gateway) && !gateway.is_unicast_link_local() => {
-            return Err(Refusal(format!(
-                "the gateway {gateway} is not link-local, and not in network {name} ({range})"
-            )));
-        }
-        (Some(_), Some(_)) | (None, _) => {}
-    }
-    if let Some(ip) = network.reserved.iter().find(|ip| !subnet.contains(**ip)) {
-        return Err(Refusal(format!("the reserved address {ip} is not in network {name} ({subnet})")));
-    }
-    if network.reserved.len() > RESERVED_MAX {
-        return Err(Refusal(format!(
-            "network {name} would have {} reserved addresses; at most {RESERVED_MAX} are allowed",
-            network.reserved.len()
-        )));
-    }
-    Ok(())
-}
-
-/// Refuses addresses that another network has.
-pub(crate) fn check_others(cluster: &Cluster, network: &Network) -> Result<(), Refusal> {
-    for other in cluster.networks.values().filter(|other| other.uuid != network.uuid) {
-        if other.subnet.overlaps(network.subnet) {
-            let (ours, theirs) = (network.subnet, other.subnet);
-            return Err(Refusal(format!("{ours} and {theirs} of network {} overlap", other.name)));
-        }
-        if let (Some(ours), Some(theirs)) = (network.subnet6, other.subnet6)
-            && ours.overlaps(theirs)
-        {
-            return Err(Refusal(format!("{ours} and {theirs} of network {} overlap", other.name)));
-        }
-    }
-    Ok(())
+/// Refuses a network that is invalid by itself, or has addresses that another one has.
+pub(crate) fn check_addresses(cluster: &Cluster, network: &Network) -> Result<(), Refusal> {
+    network.check().and_then(|()| network.check_overlap(cluster.networks.values())).map_err(Refusal)
 }
 
 /// Refuses a router whose address an instance has. (A node may be the router.)
@@ -143,8 +93,7 @@ impl Operation for NetworkAdd {
             dns: self.dns.clone(),
             tags: tags.map_err(|why| Refusal(format!("network {}: {why}", self.name)))?,
         };
-        check_itself(&network)?;
-        check_others(given.cluster, &network)?;
+        check_addresses(given.cluster, &network)?;
         check_gateways(given.cluster, &network)?;
         Ok(network)
     }

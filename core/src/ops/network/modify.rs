@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    add::{check_gateways, check_itself, check_others},
+    add::{check_addresses, check_gateways},
     allocation,
 };
 use crate::{
@@ -124,8 +124,7 @@ impl Operation for NetworkModify {
         };
         after.reserved.extend(&self.reserve);
         after.reserved.retain(|ip| !self.release.contains(ip));
-        check_itself(&after)?;
-        check_others(given.cluster, &after)?;
+        check_addresses(given.cluster, &after)?;
         check_instances(given.cluster, &after)?;
         if after.gateway != before.gateway || after.gateway6 != before.gateway6 {
             check_gateways(given.cluster, &after)?;
