@@ -1,6 +1,6 @@
 //! ExtStorage pools, with the provider over loop devices.
 
-use std::fs;
+use std::{collections::BTreeSet, fs};
 
 use super::{activate, field, files, has_every_record, keeps_writing, loop_pool, writer};
 use crate::{
@@ -101,8 +101,79 @@ fn a_providers_claims_are_checked_and_its_failures_stay_in_its_pool() {
     cluster.ok("cluster verify");
 }
 
+#[test]
+fn a_device_may_appear_and_vanish_after_its_script_has_returned() {
+    if !is_root() {
+        return;
+    }
+    let cluster = Cluster::up(1);
+    let dir = loop_pool(&cluster);
+    // The first two looks find no link yet, and the first one after the removal still finds a device.
+    let attach = r#"echo >>$EXTP_DIR.looks; [ $(wc -l <$EXTP_DIR.looks) -gt 2 ] || { echo /dev/zvol/late; exit 0; }
+        [ ! -e $EXTP_DIR.stale ] || { rm $EXTP_DIR.stale; file=$EXTP_DIR.old; }"#;
+    fs::write(format!("{dir}.attach"), attach).unwrap();
+    fs::write(format!("{dir}.remove"), "truncate -s 4M $EXTP_DIR.old; touch $EXTP_DIR.stale").unwrap();
+    cluster.ok("instance add -t ext -s 4M -o none --no-start web1");
+    fs::remove_file(format!("{dir}.looks")).unwrap();
+    activate(&cluster);
+    cluster.ok("instance deactivate-disks web1");
+    cluster.ok("instance remove -f web1").does_not_say("can still be attached");
+    assert_eq!(files(&dir), 0);
+}
+
+#[test]
+fn every_volume_of_a_named_disk_has_a_name_of_its_own() {
+    if !is_root() {
+        return;
+    }
+    let cluster = Cluster::up(1);
+    let dir = loop_pool(&cluster);
+    cluster.ok(&format!("storage add same ext provider=loop dir={dir}"));
+    fs::write(format!("{dir}.create"), "echo ${VOL_CNAME:?} >>$EXTP_DIR.names").unwrap();
+    let add = "instance add -o none --no-start";
+    cluster.ok(&format!("{add} -t file --disk 0:size=4M,name=root web1"));
+    for line in ["modify --pool san", "modify --pool same", "snapshot create", "snapshot rollback -f"] {
+        cluster.ok(&format!("instance {line} web1"));
+    }
+    cluster.ok(&format!("{add} --pool san --disk 0:size=4M,name=sda web2"));
+    cluster.ok(&format!("{add} --pool san -s 4M web3"));
+    let names = fs::read_to_string(format!("{dir}.names")).unwrap();
+    let stems =
+        Vec::from_iter(names.lines().map(|name| name.rsplit_once('-').map_or(name, |(stem, _)| stem)));
+    assert_eq!(stems, ["root", "root", "root", "root", "sda", "sda"]);
+    assert!(names.starts_with("root\n") && BTreeSet::from_iter(names.lines()).len() == 6, "{names}");
+}
+
 mod labs {
     use super::*;
+
+    #[test]
+    fn a_failover_and_a_move_respect_the_lock_of_a_provider() {
+        if !is_root() {
+            return;
+        }
+        let cluster = guests::cluster(2);
+        let dir = loop_pool(&cluster);
+        for (script, body) in [
+            ("attach", r#"[ ! -e $file.lock ] || grep -qx $node $file.lock || { echo locked >&2; exit 5; }"#),
+            ("open", "rm -f $file.lock; [ $VOL_OPEN_EXCLUSIVE = False ] || echo $node >$file.lock"),
+            ("close", "! grep -qsx $node $file.lock || rm $file.lock"),
+        ] {
+            fs::write(format!("{dir}.{script}"), body).unwrap();
+        }
+        cluster.ok("instance add -t ext -n node1 -s 4M -m 64M -o none web1");
+        for (verb, node) in [("failover", "node2"), ("move", "node1")] {
+            cluster.ok(&format!("instance {verb} -f --shutdown-timeout 0 -n {node} web1"));
+            assert_eq!(sh(&format!("cat {dir}/*.lock")), node);
+        }
+        // A target that does not see the volume leaves the guest where it is, with exclusive access.
+        fs::write(format!("{dir}.attach"), "[ $node = node1 ]").unwrap();
+        cluster.gnt("instance failover -f -n node2 web1").exits(1);
+        assert_eq!(
+            (sh(&format!("cat {dir}/*.lock")), field(&cluster, "status")),
+            ("node1".into(), "running".into())
+        );
+    }
 
     #[test]
     fn scripts_that_wipe_a_volume_get_time_for_its_size() {
