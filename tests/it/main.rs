@@ -24,6 +24,7 @@ mod example_files;
 mod examples;
 mod failover;
 mod failpoints;
+mod first_steps;
 mod freeze;
 mod groups_networks_tags;
 mod guest_access;

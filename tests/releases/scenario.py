@@ -81,6 +81,7 @@ instance modify --offline offline1
 STORAGE_AND_AUTOMATION = """
 storage add nas sharedfile dir={pool}
 storage add vg lvm vg=absent -g rack2 --no-check
+instance modify --cloud-init web1
 os add cloud cloud.raw
 instance add -t sharedfile --pool nas -n node2 -s 2M -o cloud --tags saved data1
 write data1 first

@@ -8,7 +8,7 @@ use crate::{
     cloud_init::{CloudInit, SshKey},
     devices::{PORTS_MAX, Slot},
     networks::Network,
-    params::{NicMode, NicParams, resolve},
+    params::{Layer, NicMode, NicParams, Overrides, resolve},
     spec::{DiskSpec, GuestSpec, NetworkSpec, NicSpec, SPARE_PORTS, StartParams},
 };
 
@@ -27,24 +27,27 @@ impl DiskSpec {
     }
 }
 
-/// Returns the parameters with which the node connects a NIC. They are its effective ones, except where releases before
-/// 0.2.0 put the cluster's mode before the network's: guests must not lose their connection in an upgrade. Those releases
-/// had no cloud-init, whose seed configures the network's address and so needs the network's link.
-fn connected(cluster: &Cluster, instance: &Instance, nic: &Nic) -> NicParams {
-    let effective = cluster.nic_params_of(instance, nic);
-    if nic.network.is_none() {
-        return effective;
+impl Cluster {
+    /// Returns the layer above the cluster's with which the node connects a NIC. It is [`Cluster::nic_layer`], except where
+    /// releases before 0.2.0 put the cluster's mode before the network's: guests must not lose their connection in an
+    /// upgrade. Those releases had no cloud-init, whose seed configures the network's address and so needs the network's link.
+    pub fn connected_layer(&self, instance: &Instance, nic: &Nic) -> (Layer, Overrides<NicParams>) {
+        let (layer, own) = self.nic_layer(instance, nic);
+        if nic.network.is_none() {
+            return (layer, own);
+        }
+        let mode = |layers: &[&Overrides<NicParams>]| resolve(layers).mode;
+        let is_routed_by_hooks =
+            mode(&[&self.defaults.nic, &own]) == NicMode::Routed && nic.slot.port().is_none();
+        let is_unused = !mode(&[&self.defaults.nic]).has_tap() && instance.cloud_init.is_none();
+        (layer, if is_unused || is_routed_by_hooks { Overrides::default() } else { own })
     }
-    let default: NicParams = resolve(&[&cluster.defaults.nic]);
-    let is_routed_by_hooks = effective.mode == NicMode::Routed && nic.slot.port().is_none();
-    let is_unused = !default.mode.has_tap() && instance.cloud_init.is_none();
-    if is_unused || is_routed_by_hooks { default } else { effective }
 }
 
 impl NicSpec {
     /// Describes a configured NIC; `None` if the guest does not get it.
     pub fn of(cluster: &Cluster, instance: &Instance, nic: &Nic) -> Option<Self> {
-        let params = connected(cluster, instance, nic);
+        let params: NicParams = resolve(&[&cluster.defaults.nic, &cluster.connected_layer(instance, nic).1]);
         let network_info = cluster.network_of(nic).map(|network| Box::new(NetworkSpec::of(network)));
         let Nic { id, name, slot, mac, ip, network, params: _ } = nic.clone();
         (params.mode != NicMode::None).then_some(NicSpec {

@@ -158,7 +158,7 @@ fn disk_info(cluster: &Cluster, instance: &Instance, index: usize, disk: &Disk) 
 }
 
 fn nic_info(cluster: &Cluster, instance: &Instance, nic: &Nic) -> v1::NicInfo {
-    let (layer, own) = cluster.nic_layer(instance, nic);
+    let (layer, own) = cluster.connected_layer(instance, nic);
     v1::NicInfo {
         uuid: nic.id.to_string(),
         name: nic.name.as_ref().map(ToString::to_string),

@@ -111,6 +111,7 @@ fn every_field_can_be_listed_and_filtered() {
     let cluster = Cluster::up(2);
     cluster.ok("network add --network 192.0.2.0/28 lan");
     cluster.ok("network connect -N link=br0,vlan=7 lan default");
+    cluster.ok("cluster modify -N mode=bridged,link=br9");
     cluster.ok(
         "instance add -t mirror -n node1:node2 -o none -s 1M --net 0 --net 1:network=lan,ip=192.0.2.5 web1",
     );

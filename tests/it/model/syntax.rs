@@ -109,7 +109,7 @@ fn a_network_is_connected_to_all_groups_and_tags_are_found_by_regex() {
     cluster.ok("network connect -N link=br0 lan rack3");
     cluster.ok("network connect --nic-parameters mode=bridged,link=br1,vlan=7 lan").says(&["rack3"]);
     cluster.ok("network info lan").says(&["default", "rack2", "br0", "br1"]);
-    cluster.ok("instance add -t diskless -n node1 -o none --net 0:ip=pool,network=lan a");
+    cluster.ok("instance add -t diskless -n node1 -o none --cloud-init --net 0:ip=pool,network=lan a");
     assert_eq!(instances(&cluster, "nic.link/0,nic.vlan/0"), "br1|.7");
     cluster.ok("instance modify --network none a");
     cluster.ok("network disconnect lan");

@@ -57,6 +57,9 @@ pub(super) fn compare(recorded: &Recorded, is_wanted: impl Fn(&str) -> bool, als
         if command.starts_with("job info") {
             accept_reworded_parameters(&mut expected, &found);
         }
+        if command.starts_with("instance info") {
+            correct_unused_connections(&mut expected);
+        }
         let name = command.split(" -o ").next().unwrap();
         match GROWING.contains(&name) {
             true => differences.of_growing_list(name, &expected, &found),
@@ -64,6 +67,21 @@ pub(super) fn compare(recorded: &Recorded, is_wanted: impl Fn(&str) -> bool, als
         }
     }
     nothing_found(&differences.found);
+}
+
+/// Applies a corrected result: 0.2.0 showed a network's bridge for a NIC that uses the cluster's user mode instead.
+fn correct_unused_connections(listing: &mut Value) {
+    for instance in listing.as_array_mut().into_iter().flatten().filter(|it| it["cloud_init"].is_null()) {
+        for nic in instance.get_mut("nics").and_then(Value::as_array_mut).into_iter().flatten() {
+            for (name, value) in [("mode", "user"), ("link", ""), ("vlan", "")] {
+                let shown =
+                    nic.pointer_mut(&format!("/parameters/{name}")).filter(|it| it["source"] == "network");
+                if let Some(shown) = shown {
+                    (shown["source"], shown["value"]) = ("built-in".into(), value.into());
+                }
+            }
+        }
+    }
 }
 
 /// Applies what 8560023 changed in the output of 5759b74: one key, and the wording of two messages.
