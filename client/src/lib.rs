@@ -13,6 +13,7 @@ pub mod job_filters;
 mod line;
 mod old_master;
 pub mod request;
+pub mod suggestions;
 pub mod vnc;
 pub mod words;
 pub mod workflow;

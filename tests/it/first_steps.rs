@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use muster_core::cloud_init::SshKey;
+
 use crate::cluster::Cluster;
 
 fn fields(cluster: &Cluster, fields: &str, name: &str) -> String {
@@ -53,4 +55,55 @@ fn a_batch_entry_gets_the_first_enabled_template_and_errors_name_it() {
     cluster.ok("cluster modify --enabled-disk-templates drbd,file");
     create("").exits(0);
     assert_eq!(fields(&cluster, "disk_template", "a"), "mirror");
+}
+
+#[test]
+fn add_without_a_template_takes_the_defaults_and_ends_with_the_login() {
+    let cluster = Cluster::up(2);
+    add_network(&cluster);
+    let (image, key) = (cluster.dir().join("image.raw"), cluster.dir().join("key.pub"));
+    fs::write(&image, [&[0; 510][..], &[0x55, 0xaa], &[0; 512]].concat()).unwrap();
+    fs::write(&key, SshKey::example(1).as_str()).unwrap();
+    cluster.ok(&format!("os add debian13 {}", image.display()));
+    let sizes = |name| fields(&cluster, "disk_template,disk.sizes,be/maxmem,be/vcpus", name);
+
+    let added = cluster.ok("instance add -o debian13 web1");
+    assert_eq!(added.stdout, "");
+    added.says(&[
+        "template mirror, disk 10.0G, memory 1.0G",
+        "behind NAT",
+        "add a key first",
+        "gnt-instance console web1",
+    ]);
+    assert_eq!(sizes("web1"), "mirror:10240:1024:1");
+
+    cluster
+        .ok("cluster modify --enabled-disk-templates file,drbd -B vcpus=2 --ipolicy-std-specs disk-size=64");
+    let add = format!("instance add -o debian13 --ssh-key {}", key.display());
+    cluster
+        .ok(&format!("{add} --net 0:network=lan,ip=pool web2"))
+        .says(&["address: 192.0.2.2", "ssh USER@192.0.2.2"]);
+    assert_eq!(sizes("web2"), "file:64:1024:2");
+    cluster
+        .ok(&format!("{add} -n node2:node1 -s 8M -m 512M --no-start --net 0:ssh_port=2222 web3"))
+        .says(&["gnt-instance start web3", "ssh -p 2222 USER@127.0.0.1, on node2"]);
+    assert_eq!(sizes("web3"), "mirror:8:512:2");
+
+    // These command lines were complete without the defaults.
+    for (name, storage) in [("old1", "-t file"), ("old2", "--pool file")] {
+        cluster.ok(&format!("{add} {storage} -s 8M {name}")).does_not_say("defaults");
+        assert_eq!(sizes(name), "file:8:128:2");
+    }
+    cluster.gnt(&format!("{add} -t file web4")).exits(2).says(&["disk 0 has no size"]);
+    cluster.gnt("backup import --src-node node1 web4").exits(2).says(&["--disk-template"]);
+    cluster.ok(&format!("{add} --dry-run web4")).does_not_say("console");
+}
+
+#[test]
+fn sizes_that_lack_their_unit_get_a_warning() {
+    let cluster = Cluster::up(1);
+    let add = |sizes: &str| cluster.ok(&format!("instance add --dry-run -t file -o none {sizes} web1"));
+    add("-s 20 -m 2").says(&["disk 0 gets 20 MiB", "write 20G", "gets 2 MiB of memory", "write 2G"]);
+    add("--disk 0:name=a,size=20 -B memory=4").says(&["write 20G", "write 4G"]);
+    add("-s 20M -m 64").does_not_say("warning");
 }

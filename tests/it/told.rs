@@ -17,9 +17,9 @@ fn json(output: &str) -> Value {
 #[test]
 fn a_job_says_what_became_of_it_and_what_it_is_doing() {
     let cluster = Cluster::up(2);
-    // Silence is success; who wants to hear more reads names, not uuids.
+    // A success prints no steps; who wants to hear more reads names, not uuids.
     let added = cluster.ok("instance add -t mirror -n node1:node2 -s 1M -o none --no-start web1");
-    assert_eq!((added.stdout.as_str(), added.stderr.as_str()), ("", ""));
+    assert!(added.stdout.is_empty() && added.stderr.starts_with("web1 is on node1"), "{}", added.stderr);
     cluster
         .ok("instance add -t file -n node2 -s 1M -o none --no-start -v web2")
         .says(&["pre hooks: 0 scripts on 2 nodes, ", "node2: create disk sda of web2 (1M)"]);

@@ -21,6 +21,19 @@ use super::{
 const CHANGES: &str = "CHANGE is add[:LIST], INDEX:add[,LIST], remove (the last one), ID:remove or ID:[modify,]LIST, where \
                        ID is an index, -1, a name or a UUID. Several changes are applied in order, in one job.";
 
+/// The value of `-s`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct DiskSize {
+    pub(crate) mib: u64,
+    pub(crate) has_unit: bool,
+}
+
+impl DiskSize {
+    fn parse(text: &str) -> Result<Self, String> {
+        Ok(DiskSize { mib: values::size(text)?, has_unit: text.contains(char::is_alphabetic) })
+    }
+}
+
 /// The parameters of an instance, with their shorthands.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct InstanceParameters {
@@ -66,7 +79,6 @@ pub(crate) struct NewInstance {
     pub(crate) name: InstanceName,
     /// Disk template
     #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
-    #[arg(required_unless_present = "pool")]
     pub(crate) disk_template: Option<DiskTemplate>,
     /// Storage pool of the disks that name none [default: that of the template]
     #[arg(long, value_parser = values::pool)]
@@ -79,8 +91,8 @@ pub(crate) struct NewInstance {
     #[arg(long_help = device_help::<DiskSettings>("A disk, for example 0:size=10G,name=root; may be repeated"))]
     pub(crate) disks: Vec<String>,
     /// Size of the first disk, which is named sda (a Linux guest sees it as vda)
-    #[arg(short = 's', long = "os-size", value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
-    pub(crate) disk_size: Option<u64>,
+    #[arg(short = 's', long = "os-size", value_name = "SIZE", value_parser = DiskSize::parse, allow_hyphen_values = true)]
+    pub(crate) disk_size: Option<DiskSize>,
     /// Size of a second disk, which is named sdb
     #[arg(long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
     pub(crate) swap_size: Option<u64>,

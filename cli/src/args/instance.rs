@@ -50,10 +50,14 @@ pub(crate) enum InstanceVerb {
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum InstanceOperation {
     /// Create an instance
-    #[command(after_help = "Examples:
-  gnt-instance add -t mirror -s 10G -m 2G -p 2 -o none web1
-  gnt-instance add -t file -n node1 -s 20G -o debian13 --net 0:network=lan,ip=pool --ssh-key ~/.ssh/id_ed25519.pub web2
-  gnt-instance add -t file -n node1 --disk 0:size=10G --disk 1:size=50G --net 0:link=br0 -B memory=2G -o debian db1")]
+    ///
+    /// Without -t, the disk template and the sizes that you omit come from the cluster's defaults and the image.
+    #[command(after_help = r"Examples:
+  gnt-instance add -o debian13 web1
+  gnt-instance add -t mirror -s 20G -m 2G -p 2 -o debian13 \
+      --net 0:network=lan,ip=pool --ssh-key ~/.ssh/id_ed25519.pub web2
+  gnt-instance add -t file -n node1 --disk 0:size=10G --disk 1:size=50G \
+      --net 0:link=br0 -B memory=2G -o debian db1")]
     Add {
         #[command(flatten)]
         new: Box<NewInstance>,

@@ -6,8 +6,8 @@ use muster_client::{Master, answer};
 use muster_core::{
     names::{GroupName, InstanceName, NetworkName},
     ops::{
-        InstanceReboot, InstanceShutdown, InstanceStart, NetworkConnect, NetworkDisconnect, NodeFailover, Op,
-        PlacementOptions, RebootKind,
+        InstanceAdd, InstanceReboot, InstanceShutdown, InstanceStart, NetworkConnect, NetworkDisconnect,
+        NodeFailover, Op, PlacementOptions, RebootKind,
     },
     params::{BeParams, HvParams, ParamChange},
     tags::Tag,
@@ -17,7 +17,7 @@ use muster_proto::v1::{
     NodeInfo,
 };
 
-use super::{batch_create, texts};
+use super::{batch_create, instance, texts};
 use crate::{
     args::{NicParameters, NodeRole, RebootType, Selection},
     exit::Failure,
@@ -72,6 +72,8 @@ pub(super) enum Deferred {
         given: Option<RebootType>,
         shutdown_timeout_s: Option<u32>,
     },
+    /// A creation that the cluster's defaults complete.
+    Add(Box<InstanceAdd>),
     /// The file of `batch-create`.
     Batch(PathBuf, PlacementOptions),
     ConnectAll(NetworkName, NicParameters),
@@ -95,6 +97,7 @@ impl Deferred {
                 let kind = reboot_kind(master, given).await?;
                 return on_each(master, selection, &Action::Reboot { kind, shutdown_timeout_s }).await;
             }
+            Deferred::Add(add) => vec![instance::add::with_defaults(master, *add).await?.into()],
             Deferred::Batch(file, placement) => {
                 vec![batch_create::read(master, &file, placement).await?.into()]
             }

@@ -14,7 +14,11 @@ use crate::{
         BeFlag, InstanceChanges, InstanceParameters, NewInstance, Reinstallation, merged, with_shorthand,
     },
     exit::Failure,
+    output::note,
 };
+
+/// No operating system fits on a smaller disk.
+const BARE_DISK_MIB_MIN: u64 = 256;
 
 /// Returns `-B` together with `-m` and `-p`.
 pub(super) fn backend(
@@ -56,7 +60,10 @@ fn new_disks(new: &NewInstance) -> Result<Vec<DiskSettings>, ParamError> {
     // In an import, `--swap-size` alone must not rename the first disk.
     let unless_absent =
         |disk: DiskSettings| if disk.size_mib.is_some() { disk } else { DiskSettings::default() };
-    Ok(DiskSettings::from_short_form(new.disk_size, new.swap_size).into_iter().map(unless_absent).collect())
+    Ok(DiskSettings::from_short_form(new.disk_size.map(|size| size.mib), new.swap_size)
+        .into_iter()
+        .map(unless_absent)
+        .collect())
 }
 
 fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Failure> {
@@ -88,18 +95,37 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Fai
     })
 }
 
-/// Builds the operation of `gnt-instance add`.
-pub(super) fn add(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Failure> {
-    let os = os.unwrap_or_else(|| OsName::parse("none").expect("it is a valid name"));
+/// Warns of a first disk whose size was probably meant in GiB.
+fn warn_of_missing_unit(new: &NewInstance) {
+    let of_list =
+        new.disks.iter().filter_map(|disk| disk.strip_prefix("0:")).flat_map(|list| list.split(','));
+    let of_list = of_list.filter_map(|pair| pair.strip_prefix("size=")?.parse().ok());
+    let mut bare =
+        new.disk_size.filter(|size| !size.has_unit).map(|size| size.mib).into_iter().chain(of_list);
+    if let Some(mib) = bare.find(|mib| *mib < BARE_DISK_MIB_MIN) {
+        note(&format!("warning: disk 0 gets {mib} MiB, because its size has no unit; for GiB, write {mib}G"));
+    }
+}
+
+/// Builds the operation of `gnt-instance add`, and says whether the cluster's defaults are to complete it.
+pub(super) fn add(new: NewInstance, os: Option<OsName>) -> Result<(InstanceAdd, bool), Failure> {
+    warn_of_missing_unit(&new);
+    let (os, has_template) = (
+        os.unwrap_or_else(|| OsName::parse("none").expect("it is a valid name")),
+        new.disk_template.is_some(),
+    );
     let add = new_instance(new, Some(os))?;
-    let unsized_disk =
-        add.disks.iter().position(|disk| disk.size_mib.is_none() && disk.volume.adopt.is_none());
-    match unsized_disk.or(add.disks.is_empty().then_some(0)) {
+    let is_sized = |index: &usize| {
+        add.disks.get(*index).is_some_and(|disk| disk.size_mib.is_some() || disk.volume.adopt.is_some())
+    };
+    // With a pool and a size, the command was complete before there were such defaults, and keeps its result.
+    let is_open = !(has_template || (add.pool.is_some() && is_sized(&0)));
+    match (usize::from(is_open)..add.disks.len().max(1)).find(|index| !is_sized(index)) {
         Some(index) if add.template != DiskTemplate::Diskless => {
             let short = if index == 0 { ", or -s (--os-size)" } else { "" };
             Err(Failure::Usage(format!("disk {index} has no size: specify --disk {index}:size=SIZE{short}")))
         }
-        Some(_) | None => Ok(add),
+        Some(_) | None => Ok((add, is_open)),
     }
 }
 

@@ -207,7 +207,7 @@ mod tests {
             ("job info 1", "is not an operation"),
             ("cluster client-cert sign --role reader ci", "is not an operation"),
             ("instance strat web1", "unrecognized subcommand 'strat'"),
-            ("instance add web1", "--disk-template"),
+            ("instance add web1", "--os-type"),
         ] {
             let failure = asked(&words(line)).unwrap_err();
             assert_eq!(failure.code(), 2, "{line}");

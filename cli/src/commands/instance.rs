@@ -1,5 +1,6 @@
 //! Implementation of `gnt-instance`.
 
+pub(super) mod add;
 mod resync;
 
 use muster_client::{Master, answer};
@@ -37,13 +38,19 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Res
         InstanceVerb::Tags(verb) => tags::run(connection, "instance", verb).await,
         InstanceVerb::Operation(verb) => {
             let batch = operation(verb.clone())?;
-            if let InstanceOperation::Modify { changes, operation } = verb
+            if let InstanceOperation::Modify { changes, operation } = &verb
                 && changes.names.len() > 1
                 && operation.depend.is_empty()
             {
-                check_all_exist(connection, changes.names).await?;
+                check_all_exist(connection, changes.names.clone()).await?;
             }
-            operation::carry_out(connection, batch).await
+            operation::carry_out(connection, batch).await?;
+            if let InstanceOperation::Add { new, operation, .. } = verb
+                && !(operation.submit || operation.dry_run || operation.json)
+            {
+                add::print_next_steps(connection, &new.name).await;
+            }
+            Ok(())
         }
         InstanceVerb::Power(verb) => operation::carry_out(connection, power(verb)?).await,
         InstanceVerb::Relocate(verb) => operation::carry_out(connection, relocate(verb)).await,
@@ -92,10 +99,12 @@ fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
     Ok(match verb {
         InstanceOperation::Add { new, os, no_install, secret, operation } => {
             let os_params_secret = secret.params()?;
-            OperationBatch::one(
-                InstanceAdd { no_install, os_params_secret, ..hardware::add(*new, os)? },
-                operation,
-            )
+            let (add, is_open) = hardware::add(*new, os)?;
+            let add = InstanceAdd { no_install, os_params_secret, ..add };
+            match is_open {
+                true => OperationBatch::deferred(Deferred::Add(Box::new(add)), operation),
+                false => OperationBatch::one(add, operation),
+            }
         }
         InstanceOperation::BatchCreate { file, placement, operation } => {
             OperationBatch::deferred(Deferred::Batch(file, placement.into()), operation)

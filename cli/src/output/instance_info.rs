@@ -220,12 +220,17 @@ fn guest_addresses(guest: &RunningGuest) -> Yaml {
     }
 }
 
+pub(super) fn without_kvm(node: &str) -> String {
+    format!(
+        "it runs without KVM, which is many times slower; check the parameter accel, and /dev/kvm on {node}"
+    )
+}
+
 /// Names the properties of a running guest that an operator may not expect.
 fn notes(instance: &InstanceInfo, guest: &RunningGuest) -> Vec<String> {
     let node = &instance.primary;
-    let emulated = guest.machine.as_ref().is_some_and(|machine| machine.accel == "tcg").then(|| {
-        format!("it runs without KVM, which is many times slower; check the parameter accel, and /dev/kvm on {node}")
-    });
+    let emulated =
+        guest.machine.as_ref().is_some_and(|machine| machine.accel == "tcg").then(|| without_kvm(node));
     let exposed = guest.reaches_node.then(|| {
         format!(
             "its user network lets it reach the local services of {node}; to prevent that, use a bridge or \

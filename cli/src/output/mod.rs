@@ -24,6 +24,7 @@ pub(crate) mod jobs;
 pub(crate) mod lint;
 pub(crate) mod list;
 pub(crate) mod networks;
+pub(crate) mod next_steps;
 pub(crate) mod node_commands;
 pub(crate) mod node_info;
 pub(crate) mod nodes;

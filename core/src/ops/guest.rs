@@ -8,6 +8,9 @@ use crate::{
     spec::GuestSpec,
 };
 
+/// No Linux boots with less, so the unit was probably forgotten.
+const MEMORY_MIB_PLAUSIBLE: u64 = 17;
+
 /// Changes the instance's own hypervisor and backend parameters, and returns warnings about those without effect.
 pub(super) fn change_params(
     cluster: &Cluster,
@@ -27,7 +30,12 @@ pub(super) fn change_params(
             return Err(ParamError::value(BeParams::NAME, "minmem", &minmem.show(), &accepted).into());
         }
     }
-    Ok([hv.warnings(), be.warnings()].concat())
+    let tiny = be
+        .get("maxmem")
+        .map(|_| cluster.be_of(instance).memory_mib())
+        .filter(|mib| *mib < MEMORY_MIB_PLAUSIBLE);
+    let tiny = tiny.map(|mib| format!("{} gets {mib} MiB of memory; for GiB, write {mib}G", instance.name));
+    Ok([hv.warnings(), be.warnings(), tiny.into_iter().collect()].concat())
 }
 
 /// Refuses an instance whose guest could not be started.

@@ -1,5 +1,6 @@
 //! The form that creates an instance. It needs a name and an image; the cluster supplies the rest.
 
+use muster_client::suggestions::{default_sizes, default_template, image_mib};
 use muster_core::{
     cloud_init::SshKey,
     disk_template::DiskTemplate,
@@ -8,7 +9,7 @@ use muster_core::{
     storage::KINDS,
 };
 use muster_proto::{
-    convert::params::{policy, resolved},
+    convert::params::resolved,
     v1::{self, operation::Operation},
 };
 
@@ -101,11 +102,8 @@ pub(crate) const CREATE: Action = Action {
 
 /// Returns the values of the fields that are left empty.
 pub(super) async fn defaults(form: &PageRequest) -> Result<Placeholders, Refusal> {
-    let (cluster, images) = (&form.data.cluster, form.data.oses_of_master().await?.images);
-    let image =
-        images.iter().find(|image| image.name == form.value("os")).and_then(|image| image.content.as_ref());
-    let [memory, vcpus, disk] =
-        default_sizes(cluster, image.map_or(0, |it| it.virtual_bytes.div_ceil(1 << 20)));
+    let (cluster, oses) = (&form.data.cluster, form.data.oses_of_master().await?);
+    let [memory, vcpus, disk] = default_sizes(cluster, image_mib(&oses, form.value("os")));
     let exact =
         |mib: u64| if mib.is_multiple_of(1024) { format!("{}G", mib / 1024) } else { format!("{mib}M") };
     let template = match form.text("pool") {
@@ -126,17 +124,6 @@ pub(super) async fn defaults(form: &PageRequest) -> Result<Placeholders, Refusal
         .filter(|(.., applies)| *applies)
         .map(|(name, value, _)| (name.to_owned(), value))
         .collect())
-}
-
-fn default_sizes(cluster: &v1::ClusterInfo, image_mib: u64) -> [u64; 3] {
-    let cluster_sets = |name: &str| {
-        cluster.be_params.iter().find(|it| it.name == name && it.source == "cluster")?.value.parse().ok()
-    };
-    policy(&cluster.ipolicy).suggested_sizes(cluster_sets, image_mib)
-}
-
-fn default_template(cluster: &v1::ClusterInfo) -> DiskTemplate {
-    policy(&cluster.ipolicy).suggested_template(&cluster.disk_templates, cluster.nodes)
 }
 
 async fn template_of_pool(form: &PageRequest, name: &str) -> Option<DiskTemplate> {
