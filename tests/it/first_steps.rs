@@ -1,10 +1,10 @@
 //! The commands of a new user: `gnt-instance add` with defaults, batch files, and what the lists then show.
 
-use std::fs;
+use std::{fs, process::Command};
 
 use muster_core::cloud_init::SshKey;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Output, start};
 
 fn fields(cluster: &Cluster, fields: &str, name: &str) -> String {
     cluster
@@ -106,4 +106,42 @@ fn sizes_that_lack_their_unit_get_a_warning() {
     add("-s 20 -m 2").says(&["disk 0 gets 20 MiB", "write 20G", "gets 2 MiB of memory", "write 2G"]);
     add("--disk 0:name=a,size=20 -B memory=4").says(&["write 20G", "write 4G"]);
     add("-s 20M -m 64").does_not_say("warning");
+}
+
+/// Runs `gnt` on a terminal, and types an answer.
+fn answering(cluster: &Cluster, line: &str, answer: &str) -> Output {
+    let gnt = cluster.gnt_command(&[""; 0]);
+    let mut script = Command::new("script");
+    script.args(["-qec", &format!("{} {line}", gnt.get_program().display()), "/dev/null"]);
+    script.envs(gnt.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    start(script, answer).finish()
+}
+
+#[test]
+fn deletions_ask_on_a_terminal_and_only_there() {
+    let cluster = Cluster::up(1);
+    cluster.ok("instance add -t file -s 2M -o none --no-start web1");
+    for (create, delete, question) in [
+        (
+            "backup export -n node1 --incremental web1",
+            "backup remove --all web1",
+            "all backups of web1 on node1",
+        ),
+        ("instance snapshot create web1 a", "instance snapshot remove web1 a", "snapshot a of instance web1"),
+        (
+            "instance modify --disk add:size=2M web1",
+            "instance modify --disk 1:remove web1",
+            "disk 1 of instance web1",
+        ),
+    ] {
+        cluster.ok(create);
+        let last = cluster.last_job().id;
+        answering(&cluster, delete, "n\n").exits(1).says(&[question, "[y/N]"]);
+        assert_eq!(cluster.last_job().id, last);
+        answering(&cluster, delete, "y\n").exits(0);
+        answering(&cluster, create, "").exits(0).does_not_say("[y/N]");
+        answering(&cluster, &format!("{delete} -f"), "").exits(0).does_not_say("[y/N]");
+        cluster.ok(create);
+        cluster.ok(delete);
+    }
 }

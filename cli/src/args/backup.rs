@@ -124,6 +124,9 @@ pub(crate) enum BackupOperation {
         /// If several instances had the name: the UUID of the export that is meant; with --all, of any one of that instance
         #[arg(long, value_name = "UUID")]
         uuid: Option<uuid::Uuid>,
+        /// Do not ask for confirmation on a terminal
+        #[arg(short, long)]
+        force: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },

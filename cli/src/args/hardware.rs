@@ -12,7 +12,7 @@ use muster_core::{
 
 use super::{
     cloud_init::CloudInitFlags,
-    ganeti::{self, NoConflictsCheck, NoNameChecks, NoPrompt},
+    ganeti::{self, NoConflictsCheck, NoNameChecks},
     params::{BeFlag, HvFlag, OsFlag, PrivateOsFlag, device_help},
     placement::PlacementFlags,
     values::{self, Placement},
@@ -171,6 +171,7 @@ pub(crate) struct InstanceChanges {
     /// Leave changes of disks and NICs until the next start
     #[arg(long, group = "hotplug_mode")]
     pub(crate) no_hotplug: bool,
-    #[command(flatten)]
-    prompt: NoPrompt,
+    /// Do not ask on a terminal before a disk is removed
+    #[arg(short, long)]
+    pub(crate) force: bool,
 }

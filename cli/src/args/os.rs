@@ -36,6 +36,9 @@ pub(crate) enum OsVerb {
         /// The image
         #[arg(value_parser = values::os)]
         name: OsName,
+        /// Do not ask for confirmation on a terminal
+        #[arg(short, long)]
+        force: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -58,6 +58,9 @@ pub(crate) enum SnapshotVerb {
         /// The snapshot; required if there are several
         #[arg(value_parser = name)]
         name: Option<SnapshotName>,
+        /// Do not ask for confirmation on a terminal
+        #[arg(short, long)]
+        force: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -16,7 +16,7 @@ use super::{
     schedule, show, texts, warn_if_given,
 };
 use crate::{
-    args::{BackupOperation, BackupVerb, ConnectionFlags},
+    args::{BackupOperation, BackupVerb, ConnectionFlags, OperationFlags},
     exit::Failure,
     output::note,
 };
@@ -30,6 +30,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: BackupVerb) -> Resul
             generation,
             all,
             uuid,
+            force,
             operation,
         }) => {
             let known = exports(connection, Vec::new()).await?;
@@ -37,7 +38,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: BackupVerb) -> Resul
                 Ok(BackupRemove { node: node_of(&known, &instance)?, instance, generation, all, uuid })
             };
             let operations = names.into_iter().map(removed).collect::<Result<Vec<_>, Failure>>()?;
-            operation::carry_out(connection, OperationBatch::all(operations, operation)).await
+            operation::carry_out(connection, removal(operations, force, operation)).await
         }
         BackupVerb::Schedule(verb) => schedule::run(connection, verb).await,
         BackupVerb::Operation(BackupOperation::Verify { name, node, generation, operation }) => {
@@ -117,6 +118,20 @@ pub(super) fn asked(verb: BackupVerb) -> Result<Option<OperationBatch>, Failure>
     }
 }
 
+fn removal(operations: Vec<BackupRemove>, force: bool, flags: OperationFlags) -> OperationBatch {
+    let words = |it: &BackupRemove| {
+        let which = match (it.all, it.generation, it.uuid) {
+            (true, ..) => "all backups".to_owned(),
+            (false, Some(number), _) => format!("generation {number}"),
+            (false, None, Some(uuid)) => format!("export {uuid}"),
+            (false, None, None) => "the plain export".to_owned(),
+        };
+        format!("{which} of {} on {}", it.instance, it.node)
+    };
+    let question = format!("This deletes {}.", Vec::from_iter(operations.iter().map(words)).join(", "));
+    OperationBatch::all(operations, flags).on_terminal_after(question, force)
+}
+
 fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
     Ok(match verb {
         BackupOperation::Verify { name, node: Some(node), generation, operation } => {
@@ -125,9 +140,9 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
         BackupOperation::Remove { node: None, .. } | BackupOperation::Verify { node: None, .. } => {
             return Err(Failure::Usage("specify the node that stores the export, with -n".to_owned()));
         }
-        BackupOperation::Remove { names, node: Some(node), generation, all, uuid, operation } => {
+        BackupOperation::Remove { names, node: Some(node), generation, all, uuid, force, operation } => {
             let remove = |instance| BackupRemove { instance, node: node.clone(), generation, all, uuid };
-            OperationBatch::all(names.into_iter().map(remove), operation)
+            removal(names.into_iter().map(remove).collect(), force, operation)
         }
         BackupOperation::Export {
             name,

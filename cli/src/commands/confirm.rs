@@ -9,6 +9,11 @@ pub(super) fn is_asked(force: bool, flags: &OperationFlags) -> bool {
     !force && !flags.dry_run && io::stdin().is_terminal()
 }
 
+/// Whether a person reads the output and can answer.
+pub(super) fn is_interactive() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
 /// Asks on a terminal; without one the command is refused, because nobody could answer.
 ///
 /// A dry run changes nothing and asks nothing.

@@ -5,6 +5,7 @@ mod resync;
 
 use muster_client::{Master, answer};
 use muster_core::{
+    devices::DeviceChange,
     names::{InstanceName, NodeName},
     ops::{
         DiskGrow, DisksActivate, DisksDeactivate, DisksRecreate, DisksReplace, InstanceAdd, InstanceFailover,
@@ -22,8 +23,8 @@ use super::{
 };
 use crate::{
     args::{
-        ConnectionFlags, DiskVerb, InstanceOperation, InstanceVerb, MoveFlags, OperationFlags, PowerVerb,
-        RelocateVerb, Selection, SelectionFlags, merged,
+        ConnectionFlags, DiskVerb, InstanceChanges, InstanceOperation, InstanceVerb, MoveFlags,
+        OperationFlags, PowerVerb, RelocateVerb, Selection, SelectionFlags, merged,
     },
     exit::Failure,
 };
@@ -122,13 +123,23 @@ fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
             let reinstall = hardware::reinstall(*install)?;
             OperationBatch::one(reinstall, operation).after(question, force).about(subject)
         }
-        InstanceOperation::Modify { changes, operation } => {
-            OperationBatch::all(hardware::modify(*changes)?, operation)
-        }
+        InstanceOperation::Modify { changes, operation } => modify(*changes, operation)?,
         InstanceOperation::Rename { name, new_name, checks: _, prompt: _, operation } => {
             OperationBatch::one(InstanceRename { instance: name, new_name }, operation)
         }
     })
+}
+
+fn modify(changes: InstanceChanges, flags: OperationFlags) -> Result<OperationBatch, Failure> {
+    let removed = Vec::from_iter(changes.disks.iter().filter_map(|change| match change {
+        DeviceChange::Remove { device } => Some(device.to_string()),
+        DeviceChange::Add { .. } | DeviceChange::Modify { .. } => None,
+    }));
+    let (name, force) = (changes.names[0].clone(), changes.force || removed.is_empty());
+    let question = format!("This removes disk {} of instance {name}; its data is lost.", removed.join(", "));
+    Ok(OperationBatch::all(hardware::modify(changes)?, flags)
+        .on_terminal_after(question, force)
+        .about(Subject::Instance(name)))
 }
 
 /// Applies an action to each selected instance. Only a selection by flag needs the master, and a confirmation.

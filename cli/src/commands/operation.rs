@@ -12,7 +12,7 @@ use muster_proto::v1::{self, Job, Operation, SubmitRequest};
 use serde_json::json;
 
 use super::{
-    confirm::{confirm, confirm_unless, is_asked},
+    confirm::{confirm, confirm_unless, is_asked, is_interactive},
     deferred::Deferred,
     old_master,
     workflow::Workflow,
@@ -123,6 +123,11 @@ impl OperationBatch {
     /// The same after a question, unless `force` answers it.
     pub(super) fn after(self, question: impl Into<String>, force: bool) -> Self {
         OperationBatch { question: Some((question.into(), force)), ..self }
+    }
+
+    /// Asks like [`OperationBatch::after`], but only on a terminal: for commands that scripts run without `-f`.
+    pub(super) fn on_terminal_after(self, question: impl Into<String>, force: bool) -> Self {
+        self.after(question, force || !is_interactive())
     }
 
     /// The question names this: whoever answers reads its full name.

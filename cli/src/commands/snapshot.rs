@@ -40,8 +40,12 @@ pub(super) fn asked(verb: SnapshotVerb) -> Option<OperationBatch> {
         SnapshotVerb::Create { instance, name, operation } => {
             OperationBatch::one(SnapshotCreate { instance, name }, operation)
         }
-        SnapshotVerb::Remove { instance, name, operation } => {
-            OperationBatch::one(SnapshotRemove { instance, name }, operation)
+        SnapshotVerb::Remove { instance, name, force, operation } => {
+            let snapshot = name.as_ref().map_or("the snapshot".to_owned(), |name| format!("snapshot {name}"));
+            let question = format!("This deletes {snapshot} of instance {instance}.");
+            OperationBatch::one(SnapshotRemove { instance: instance.clone(), name }, operation)
+                .on_terminal_after(question, force)
+                .about(Subject::Instance(instance))
         }
         SnapshotVerb::Rollback { instance, name, force, placement, operation } => {
             let snapshot = name.as_ref().map_or("its snapshot".to_owned(), |name| format!("snapshot {name}"));

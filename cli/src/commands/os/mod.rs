@@ -37,7 +37,10 @@ pub(super) fn asked(verb: OsVerb) -> Result<Option<OperationBatch>, Failure> {
             "gnt-os add has no hooks of its own, and its operation needs an upload: try it with --dry-run"
                 .to_owned(),
         )),
-        OsVerb::Remove { name, operation } => Ok(Some(OperationBatch::one(OsRemove { name }, operation))),
+        OsVerb::Remove { name, force, operation } => {
+            let question = format!("This deletes image {name} from all nodes.");
+            Ok(Some(OperationBatch::one(OsRemove { name }, operation).on_terminal_after(question, force)))
+        }
         OsVerb::Modify { name, hv, os_params, private, operation } => {
             let modify = OsModify {
                 os: name,
