@@ -16,6 +16,20 @@ pub(super) const MISSING: [(&str, &str); 1] = [(
     "the cluster's name is not looked up in DNS; specify the address, or omit both flags",
 )];
 
+/// The verbs and groups of other tools, each with Muster's. The first one that the command has is offered.
+pub(super) const SYNONYMS: &[(&[&str], &[&str])] = &[
+    (&["create", "new", "launch"], &["add", "export", "init"]),
+    (&["add"], &["create", "export"]),
+    (&["delete", "rm"], &["remove"]),
+    (&["remove", "rm"], &["delete"]),
+    (&["restart"], &["reboot"]),
+    (&["restore"], &["rollback", "import"]),
+    (&["ls"], &["list"]),
+    (&["show", "status"], &["info"]),
+    (&["image", "images"], &["os"]),
+    (&["vm", "guest", "instances"], &["instance"]),
+];
+
 /// Words that many of Ganeti's commands take, with the hint for any command that refuses them.
 pub(super) const COMMON: &[(&[&str], &str)] = &[
     (&["-d", "--debug"], "omit this flag; `gnt-job info 17` shows the steps and scripts of a job"),
@@ -138,6 +152,12 @@ pub(super) const HINTS: &[Hint] = &[
         &["instance deactivate-disks"],
         &["-f", "--force"],
         "stop the guest first: `gnt-instance shutdown web1`",
+    ),
+    (
+        &["instance restore"],
+        &[],
+        "`gnt-backup import -t file --src-node node2 web1` restores a backup, and \
+         `gnt-instance snapshot rollback web1` a snapshot",
     ),
     (&["instance import"], &[], "`gnt-backup import -t file -n node1 --src-node node2 web1`"),
     (

@@ -6,7 +6,7 @@ use std::{ffi::OsString, path::Path};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use super::hint_table::{COMMON, HINTS, Hint, MISSING};
+use super::hint_table::{COMMON, HINTS, Hint, MISSING, SYNONYMS};
 
 /// What is never offered for a word that looks like it: verbs (by their beginning) and flags that may cost data.
 const NEVER_OFFERED: [&str; 8] =
@@ -27,6 +27,7 @@ pub(super) fn explained(mut error: clap::Error, argv: &[OsString]) -> clap::Erro
     let mut hints = hints(&words(argv), error.get(ContextKind::InvalidSubcommand));
     hints.extend(missing);
     hints.extend(common_hint(&error));
+    hints.extend(synonym_hint(&error, argv));
     for kind in [ContextKind::SuggestedSubcommand, ContextKind::SuggestedArg] {
         let guesses = match error.remove(kind) {
             Some(ContextValue::String(guess)) => vec![guess],
@@ -51,6 +52,24 @@ fn common_hint(error: &clap::Error) -> Option<String> {
     let unknown = error.get(ContextKind::InvalidArg).filter(|_| error.kind() == ErrorKind::UnknownArgument);
     let word = unknown.or_else(|| error.get(ContextKind::InvalidSubcommand))?.to_string();
     COMMON.iter().find(|(words, _)| words.contains(&word.as_str())).map(|(_, text)| (*text).to_owned())
+}
+
+/// Returns the command that a verb of another tool stands for.
+fn synonym_hint(error: &clap::Error, argv: &[OsString]) -> Option<String> {
+    let unknown = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let program = super::program(argv);
+    let mut path = vec![&program];
+    for word in argv.iter().skip(1).take_while(|word| **word != *unknown) {
+        path.extend(path.last()?.find_subcommand(word));
+    }
+    let meant =
+        SYNONYMS.iter().filter(|(others, _)| others.contains(&unknown.as_str())).flat_map(|(_, own)| *own);
+    let parent = *path.last()?;
+    // `gnt import` takes over a Ganeti cluster, and restores nothing.
+    let is_group = |name: &str| path.len() == 1 && program.get_name() == "gnt" && name == "import";
+    let command = meant.filter(|name| !is_group(name)).find_map(|name| parent.find_subcommand(name))?;
+    let words = Vec::from_iter(path.iter().chain([&command]).map(|it| it.get_name()));
+    Some(format!("use `{}`", words.join(" ")))
 }
 
 /// Returns the hints for missing flags that Ganeti does not require.
@@ -209,5 +228,37 @@ mod tests {
         }
         assert!(refused("gnt-instance strat web1").contains("'start'"));
         assert!(refused("gnt-job cancel --kilk 17").contains("'--kill'"));
+    }
+
+    #[test]
+    fn the_verbs_of_other_tools_lead_to_ours() {
+        for (line, meant) in [
+            ("gnt instance create web1", "gnt instance add"),
+            ("gnt-instance delete web1", "gnt-instance remove"),
+            ("gnt --master a:1 instance restart web1", "gnt instance reboot"),
+            ("gnt backup restore web1", "gnt backup import"),
+            ("gnt-backup create web1", "gnt-backup export"),
+            ("gnt-instance snapshot restore web1", "gnt-instance snapshot rollback"),
+            ("gnt-filter remove 1", "gnt-filter delete"),
+            ("gnt image list", "gnt os"),
+        ] {
+            let text = refused(line);
+            assert!(text.contains(&format!("tip: use `{meant}`")) && !text.contains("similar"), "{text}");
+        }
+    }
+
+    #[test]
+    fn help_is_also_a_verb() {
+        let shown = |line: &str| parse(words(line)).err().filter(|it| !it.use_stderr()).unwrap().to_string();
+        for (line, same) in [
+            ("gnt help", "gnt --help"),
+            ("gnt help instance add", "gnt instance add --help"),
+            ("gnt instance help add", "gnt instance add --help"),
+            ("gnt-node help", "gnt-node --help"),
+        ] {
+            assert_eq!(shown(line), shown(same));
+        }
+        assert!(refused("gnt help instance create").contains("gnt instance add"));
+        assert!(parse(words("gnt instance start help")).is_ok(), "an instance may have that name");
     }
 }

@@ -47,7 +47,10 @@ mod web;
 
 use std::{ffi::OsString, path::Path};
 
-use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser, Subcommand, error::ErrorKind};
+use clap::{
+    ArgMatches, Command, CommandFactory, FromArgMatches, Parser, Subcommand,
+    error::{ContextKind, ErrorKind},
+};
 
 pub(crate) use amounts::{Age, duration, size as size_mib};
 pub(crate) use backup::{BackupOperation, BackupVerb};
@@ -95,7 +98,7 @@ const EXAMPLES: &str = "\
 Examples:
   gnt cluster init prod
   gnt node token create
-  gnt instance add -t file -n node2 -s 10G -m 1G -p 2 -o none web1
+  gnt instance add -o debian13 web1
   gnt instance list -o name,status,pnode
   gnt job info 17
 
@@ -236,7 +239,19 @@ pub(crate) fn parse(argv: Vec<OsString>) -> Result<CommandLine, clap::Error> {
     if let Some(line) = parse_in_group(&argv) {
         return Ok(line);
     }
-    parse_utf8(&argv).map_err(|error| hints::explained(redact::redacted(error, &argv), &argv))
+    parse_utf8(&argv).or_else(|error| match as_help_flag(&error, &argv) {
+        Some(argv) => parse(argv),
+        None => Err(hints::explained(redact::redacted(error, &argv), &argv)),
+    })
+}
+
+/// Rewrites `gnt help WORDS`, and `help` in place of any verb, to `gnt WORDS --help`.
+fn as_help_flag(error: &clap::Error, argv: &[OsString]) -> Option<Vec<OsString>> {
+    let verb = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let mut argv = argv.to_vec();
+    argv.remove(argv.iter().position(|word| verb == "help" && word == "help")?);
+    argv.push("--help".into());
+    Some(argv)
 }
 
 /// A correct command line, by its own group's parser alone: to build those of all groups takes longer than most commands do.
