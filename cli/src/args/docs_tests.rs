@@ -176,3 +176,20 @@ fn wrong_command_lines_are_found() {
         assert_eq!(result(&format!("`{line}`")), (1, 1), "{line}");
     }
 }
+
+/// clap wraps a longer line without a backslash, and the example then breaks when it is pasted.
+#[test]
+fn examples_in_help_texts_fit_a_terminal_and_parse() {
+    let (mut commands, mut found) = (vec![program_named("gnt").unwrap()], Vec::new());
+    while let Some(command) = commands.pop() {
+        commands.extend(command.get_subcommands());
+        let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let is_example = |line: &&str| {
+            line.starts_with("      ") || line.replace("Example:", "").trim().starts_with("gnt")
+        };
+        found.extend(text.lines().filter(is_example).filter(|line| line.len() > 80).map(str::to_owned));
+        let examples = Vec::from_iter(text.lines().filter(is_example)).join("\n").replace("Example: ", "");
+        found.extend(check_page(&format!("```\n{examples}\n```")).1);
+    }
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}

@@ -41,7 +41,8 @@ Settings:
 A key may also be given by the name of the cluster's parameter: hook_timeout=allow.
 
 Example:
-  gnt-hooks policy set instance-add-pre.d exit_codes=graded kill_limit=5s phase_budget=10s")]
+  gnt-hooks policy set instance-add-pre.d exit_codes=graded \\
+      kill_limit=5s phase_budget=10s")]
     Set {
         /// The hook directory, for example instance-add-pre.d
         #[arg(value_name = "DIRECTORY")]

@@ -108,7 +108,8 @@ pub(crate) enum InstanceOperation {
     },
     /// Create the instances that a JSON file describes, with one job for each
     #[command(after_help = r#"Example of a file:
-  [{"instance_name": "web1", "os_type": "debian", "disk_template": "file", "disks": [{"size": "10G"}]}]"#)]
+  [{"instance_name": "web1", "os_type": "debian",
+    "disk_template": "file", "disks": [{"size": "10G"}]}]"#)]
     BatchCreate {
         /// A list of objects with the remote API's parameters of a new instance; - reads standard input
         file: PathBuf,

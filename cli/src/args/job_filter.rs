@@ -14,9 +14,9 @@ use super::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum FilterVerb {
     /// Add a job filter, and print its UUID
-    #[command(
-        after_help = r#"Example: gnt-filter add --predicates '[["jobid",[">","id","watermark"]]]' --action PAUSE"#
-    )]
+    #[command(after_help = r#"Example:
+  gnt-filter add --predicates '[["jobid",[">","id","watermark"]]]' \
+      --action PAUSE"#)]
     Add(FilterFlags),
     /// Replace a job filter, or add it under this UUID
     Replace {

@@ -104,7 +104,8 @@ Examples:
 
 `gnt-instance list` and `gnt instance list` are the same.
 
-Exit codes: 0 success; 1 failed, refused or denied; 2 usage error; 3 the master is unreachable or on another host.";
+Exit codes: 0 success; 1 failed, refused or denied; 2 usage error; 3 the master is unreachable or on another host. \
+The manual's page on jobs has the rare codes 4 and 14.";
 
 /// Manage a Muster cluster.
 #[derive(Debug, Parser)]

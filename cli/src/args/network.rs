@@ -33,9 +33,9 @@ pub(crate) enum NetworkVerb {
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum NetworkOperation {
     /// Create a network, not yet connected to any group
-    #[command(
-        after_help = "Example: gnt-network add --network 198.51.100.0/24 --gateway 198.51.100.254 --mac-prefix aa:00:55 lan"
-    )]
+    #[command(after_help = r"Example:
+  gnt-network add --network 198.51.100.0/24 --gateway 198.51.100.254 \
+      --mac-prefix aa:00:55 lan")]
     Add {
         #[command(flatten)]
         new: NewNetwork,

@@ -44,7 +44,8 @@ pub(crate) enum OsVerb {
     },
     /// Change the parameters that the instances of an OS definition or variant inherit
     #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["hv", "os_params", "os_parameters_private"]))]
-    #[command(after_help = "Example: gnt-os modify -H kvm:disk_type=scsi-hd -O filesystem=xfs debian+stable")]
+    #[command(after_help = "Example:
+  gnt-os modify -H kvm:disk_type=scsi-hd -O filesystem=xfs debian+stable")]
     Modify {
         /// The OS definition, or one of its variants
         #[arg(value_name = "OS[+VARIANT]", value_parser = values::os)]
