@@ -17,7 +17,7 @@ use std::process::ExitCode;
 /// The exit code of wrong usage.
 const USAGE: u8 = 2;
 /// Longest line of an error about usage, in characters: a wrong argument is named, however long it is.
-const USAGE_LINE_CHARS_MAX: usize = 600;
+const USAGE_LINE_CHARS_MAX: usize = 800;
 
 /// Tells what `--help` and `--version` ask for, or what is wrong with a command line; the code is 2 then.
 fn usage(error: &clap::Error) -> ExitCode {

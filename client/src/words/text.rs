@@ -7,6 +7,7 @@ use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 /// A line of at most about `chars_max` characters: its middle is left out, so that what follows a long value is told too.
 pub fn shortened(line: &str, chars_max: usize) -> String {
+    const WORD_BYTES_MAX: usize = 32;
     let count = line.chars().count();
     if count <= chars_max {
         return line.to_owned();
@@ -14,6 +15,10 @@ pub fn shortened(line: &str, chars_max: usize) -> String {
     let half = chars_max / 2;
     let (begin, end): (String, String) =
         (line.chars().take(half).collect(), line.chars().skip(count - half).collect());
+    // A cut word would read like another one. A long value without spaces is cut all the same.
+    let is_word = |part: &str| part.len() <= WORD_BYTES_MAX;
+    let begin = begin.rsplit_once(' ').filter(|(_, cut)| is_word(cut)).map_or(&*begin, |(whole, _)| whole);
+    let end = end.split_once(' ').filter(|(cut, _)| is_word(cut)).map_or(&*end, |(_, whole)| whole);
     format!("{begin} ... {end}")
 }
 
@@ -54,7 +59,7 @@ mod tests {
         assert_eq!(shortened("short", 10), "short");
         assert_eq!(
             shortened("wrong value aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa: too long", 20),
-            "wrong valu ... : too long"
+            "wrong ... too long"
         );
         assert_eq!(shortened(&"ä".repeat(30), 4), "ää ... ää");
     }
@@ -77,5 +82,10 @@ mod tests {
         assert_eq!(captured(&output), "caf\\xe9 \\u{1b}[31m\n\n[cut: 986 bytes]\nend");
         assert!(is_cut(&output));
         assert_eq!(visible_line("a\nb\tc\r"), "a\\nb\\tc\\r");
+    }
+
+    #[test]
+    fn a_line_is_shortened_between_words() {
+        assert_eq!(shortened("accel, firmware, kernel_path, vga, keymap", 22), "accel, ... keymap");
     }
 }

@@ -162,7 +162,7 @@ impl MirrorCall {
             MirrorCall::Trust { instance, .. } => Description::new("mark replicas in sync").about(*instance),
             MirrorCall::Start { instance, name, peer, sync, .. } => {
                 let text = match sync {
-                    Sync::Same | Sync::Unproven => format!("mirror {name} to {peer}"),
+                    Sync::Same | Sync::Unproven => format!("start the mirror to {peer} of {name}"),
                     Sync::Full => format!("copy the disks of {name} to {peer} and mirror them"),
                 };
                 Description::new(text).affects(*instance, GuestEffect::Change).destructive()

@@ -252,7 +252,7 @@ impl Model {
                 }
                 Some(_) | None => {
                     let kinds = Vec::from_iter(violations.iter().map(|(_, violation)| violation.cause()));
-                    others.insert(name.to_owned(), format!("is limited by {}", kinds.join(" and ")));
+                    others.insert(name.to_owned(), format!("limited by {}", kinds.join(" and ")));
                 }
             }
         }

@@ -124,8 +124,8 @@ fn a_refusal_has_figures_for_the_nearest_nodes_and_the_size_that_fits() {
   n4: has 79M of memory left, but 100M is needed
   n3: has 69M of memory left, but 100M is needed
   n2: has 59M of memory left, but 100M is needed
-  n1, n5: is limited by memory
   n6: is offline
+  n1, n5: limited by memory
   it would fit with 79M of memory";
     assert_eq!(choose(&mut model, guest("new 100 a")).unwrap_err(), expected);
 }
