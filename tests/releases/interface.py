@@ -103,6 +103,7 @@ def messages(outer, types, enums):
 def hook_variables(source):
     """Reads the hook reference, which is generated from the tables that make the scripts' environment."""
     part = section = ""
+    shared = []
     # The releases have it at the second path.
     page = next(path for path in (source / "docs/hooks/reference.md", source / "docs/hooks.md") if path.exists())
     for line in page.read_text().splitlines():
@@ -112,8 +113,15 @@ def hook_variables(source):
             section = f"{part} {line[4:]}"
         elif line.startswith("`"):
             yield from (f"hook {section}: {directory}" for directory in re.findall(r"`([\w-]+\.d)`", line))
+        elif "(#instance-variables)" in line:
+            yield from (f"hook {section}: {name}" for name in shared)
+        elif line.startswith("As in [every operation]"):
+            yield from (f"hook {section}: {name}" for name in re.findall(r"\b[A-Z][A-Z_]+\b", line))
         elif variable := re.match(r"\| ([A-Z][\w<>]*) \|", line):
-            yield f"hook {section}: {variable.group(1)}"
+            if section.endswith("Instance variables"):
+                shared.append(variable.group(1))
+            else:
+                yield f"hook {section}: {variable.group(1)}"
 
 
 def client_library(source):

@@ -9,8 +9,8 @@ use muster_core::{
     names::NodeName,
     ops::AFTER_VARIABLES,
     reference::{
-        OperationHooks, PointHooks, PointKind, Presence, Reference, after_in_global, common_variables,
-        described_name,
+        OperationHooks, PointHooks, PointKind, PointVariable, Presence, Reference, Variable, after_in_global,
+        common_variables, described_name,
     },
 };
 
@@ -43,9 +43,17 @@ const AFTER_HEAD: &str = "\n## After every operation\n\n\
     run after a failure receive all of these variables.\n\n";
 
 const POINTS_HEAD: &str = "\n## Other hook points\n\n\
-    These are the same in both versions, except that only version 2 has the master address hooks. Each table lists all\n\
+    These are the same in both versions, except that only version 2 has the master address hooks. Each section lists all\n\
     variables of its directory. Any other variable is unset, so a script with `set -u` exits when it reads one.\n\
-    The same tables are used by `gnt-hooks lint`.\n";
+    The same lists are used by `gnt-hooks lint`.\n";
+/// Precedes the names of the variables that a point has in common with every operation.
+const POINT_COMMON: &str = "As in [every operation](#every-operation-in-both-versions): ";
+
+/// The section that has the variables which all operations on an instance share in version 2.
+const INSTANCE_HEADING: &str = "Instance variables";
+const INSTANCE_HEAD: &str =
+    "The operations on an instance have these, in addition to those in their own sections.";
+const INSTANCE_LINK: &str = "It also has the [instance variables](#instance-variables).";
 
 const POINTS_GLOBAL: &str =
     "Scripts also receive the operation's own variables, if it has hooks of its own in the cluster's version";
@@ -81,8 +89,14 @@ pub fn hook_reference() -> String {
     }
     for version in HooksVersion::ALL {
         text += &format!("\n{}\n", version_heading(version));
-        for operation in Reference::new(version).operations {
-            text += &section(&operation);
+        let operations = Reference::new(version).operations;
+        let shared = instance_variables(&operations);
+        if !shared.is_empty() {
+            text +=
+                &format!("\n### {INSTANCE_HEADING}\n\n{INSTANCE_HEAD}\n\n{}", table(shared.iter().copied()));
+        }
+        for operation in &operations {
+            text += &section(operation, &shared);
         }
     }
     text
@@ -93,7 +107,33 @@ fn names(nodes: &[NodeName]) -> String {
     if names.is_empty() { "no node".to_owned() } else { names.join(", ") }
 }
 
-fn section(operation: &OperationHooks) -> String {
+/// Whether an operation has a variable as it is described, whatever the example.
+fn has(operation: &OperationHooks, variable: &Variable) -> bool {
+    operation.own.iter().any(|own| Variable { example: variable.example.clone(), ..own.clone() } == *variable)
+}
+
+/// Returns the variables that are the same in all operations which describe a whole instance.
+fn instance_variables(operations: &[OperationHooks]) -> Vec<&Variable> {
+    let is_parameter = |variable: &Variable| variable.name.starts_with("INSTANCE_HV_");
+    let describing = Vec::from_iter(operations.iter().filter(|it| it.own.iter().any(is_parameter)));
+    let first = describing.first().into_iter().flat_map(|it| &it.own);
+    first
+        .filter(|it| {
+            it.name.starts_with("INSTANCE_") && describing.iter().all(|operation| has(operation, it))
+        })
+        .collect()
+}
+
+fn table<'a>(variables: impl Iterator<Item = &'a Variable>) -> String {
+    let mut text = "| variable | set | POST_ | example | meaning |\n|---|---|---|---|---|\n".to_owned();
+    for Variable { name, presence, restated, example, meaning } in variables {
+        let restated = if *restated { "yes" } else { "" };
+        text += &format!("| {name} | {} | {restated} | `{example}` | {meaning} |\n", presence.words(name));
+    }
+    text
+}
+
+fn section(operation: &OperationHooks, shared: &[&Variable]) -> String {
     let directories: Vec<String> = operation
         .phases()
         .into_iter()
@@ -106,22 +146,22 @@ fn section(operation: &OperationHooks) -> String {
     let (env, nodes) = (&operation.example.env, &operation.example.nodes);
     text += &format!("In an example with master {}: ", env.get("MASTER").unwrap_or_default());
     text += &format!("pre on {}; post on {}.\n\n", names(&nodes.pre), names(&nodes.post));
-    text += "| variable | set | POST_ | example | meaning |\n|---|---|---|---|---|\n";
-    for variable in &operation.own {
-        let set = variable.presence.words(variable.name);
-        let restated = if variable.restated { "yes" } else { "" };
-        text += &format!(
-            "| {} | {set} | {restated} | `{}` | {} |\n",
-            variable.name, variable.example, variable.meaning
-        );
+    let shared = if shared.iter().all(|it| has(operation, it)) { shared } else { &[] };
+    if !shared.is_empty() {
+        text += &format!("{INSTANCE_LINK}\n\n");
     }
-    text
+    text + &table(operation.own.iter().filter(|own| shared.iter().all(|it| it.name != own.name)))
 }
 
 fn point_section(point: &PointHooks) -> String {
     let mut text = format!("\n### {}\n\nScripts run {}.\n\n", point.directory, point.when);
-    text += "| variable | set | meaning |\n|---|---|---|\n";
-    for (name, presence, meaning) in &point.variables {
+    let (common, own): (Vec<&PointVariable>, Vec<&PointVariable>) =
+        point.variables.iter().partition(|variable| common_variables().any(|it| it == **variable));
+    text += &format!("{POINT_COMMON}{}.\n", Vec::from_iter(common.iter().map(|(name, ..)| *name)).join(", "));
+    if !own.is_empty() {
+        text += "\n| variable | set | meaning |\n|---|---|---|\n";
+    }
+    for (name, presence, meaning) in own {
         let set = match (point.kind, presence) {
             (PointKind::Global, Presence::Sometimes)
                 if AFTER_VARIABLES.iter().any(|(after, ..)| after == name) =>
@@ -198,7 +238,7 @@ impl Document {
     /// Reads the text of `docs/hooks/reference.md`; it must have the form that [`hook_reference`] gives it.
     pub fn read(text: &str) -> Self {
         let mut document = Document::default();
-        let (mut part, mut heading) = (String::new(), String::new());
+        let (mut part, mut heading, mut shared) = (String::new(), String::new(), Documented::default());
         for line in text.lines() {
             if let Some(name) = line.strip_prefix("## ") {
                 name.clone_into(&mut part);
@@ -209,9 +249,20 @@ impl Document {
             let cells: Vec<&str> = line.split('|').map(str::trim).collect();
             let version = part.strip_prefix("Interface version ");
             match (version, &cells[..]) {
+                (Some(_), _) if heading == INSTANCE_HEADING => shared.read(line, &cells),
                 (Some(version), _) if !heading.is_empty() => {
-                    let key = (version.to_owned(), heading.clone());
-                    document.operations.entry(key).or_default().read(line, &cells);
+                    let operation =
+                        document.operations.entry((version.to_owned(), heading.clone())).or_default();
+                    operation.read(line, &cells);
+                    if line == INSTANCE_LINK {
+                        (operation.pre, operation.post) = (shared.pre.clone(), shared.post.clone());
+                    }
+                }
+                (None, _) if line.starts_with(POINT_COMMON) => {
+                    let names = line[POINT_COMMON.len()..].trim_end_matches('.').split(", ");
+                    let common =
+                        names.filter_map(|name| Some((name.to_owned(), *document.common.get(name)?)));
+                    document.points.insert(heading.clone(), common.collect());
                 }
                 (None, ["", name, set, _, _, ""]) if part.starts_with("After ") && is_variable(name) => {
                     document.after.insert((*name).to_owned(), (*set).to_owned());
