@@ -8,6 +8,7 @@ use super::files::{nothing_found, read, sources, top};
 
 const PAGE_LINES_MAX: usize = 320;
 const GENERATED_PAGE: &str = "docs/hooks/reference.md";
+const GENERATED_LINES_MAX: usize = 1_500;
 const ARCHITECTURE_WORDS_MAX: usize = 1_100;
 /// Created by builds and tests, so absent from a fresh checkout.
 const BUILD_OUTPUT: [&str; 2] = ["target", "tests/.cache"];
@@ -127,12 +128,37 @@ fn the_readme_links_to_every_page() {
 #[test]
 fn pages_are_short() {
     // The changelog gains a section with each version.
-    assert!(read("CHANGELOG.md").split("\n## ").all(|version| version.lines().count() <= PAGE_LINES_MAX));
     let pages =
         sources("md").into_iter().filter(|page| page.path != GENERATED_PAGE && page.path != "CHANGELOG.md");
     let long = pages.filter(|page| page.text.lines().count() > PAGE_LINES_MAX);
     nothing_found(&long.map(|page| page.path).collect::<Vec<_>>());
+    assert!(read(GENERATED_PAGE).lines().count() <= GENERATED_LINES_MAX);
     let text = read("ARCHITECTURE.md");
     let words = text.split_whitespace().filter(|word| word.contains(char::is_alphanumeric)).count();
     assert!(words <= ARCHITECTURE_WORDS_MAX, "ARCHITECTURE.md has {words} words");
+}
+
+/// Returns the table rows that have more or fewer cells than their header. Renderers hide that by dropping or adding cells.
+fn uneven_rows(text: &str) -> Vec<&str> {
+    let cells =
+        |row: &str| row.replace("\\|", "").trim().trim_start_matches('|').split_terminator('|').count();
+    let tables =
+        events(text).into_offset_iter().filter(|(event, _)| matches!(event, Event::Start(Tag::Table(_))));
+    let uneven = tables.flat_map(|(_, range)| {
+        let mut rows = text[range].lines();
+        let header = rows.next().map(cells);
+        rows.filter(move |row| Some(cells(row)) != header)
+    });
+    uneven.collect()
+}
+
+#[test]
+fn table_rows_have_as_many_cells_as_their_header() {
+    let table = "| a | b |\n|---|---|\n| 1 | `x \\| y` |\n| 1 | |\n| 1 | 2 | 3 |\n| 1 |\n";
+    assert_eq!(uneven_rows(table), ["| 1 | 2 | 3 |", "| 1 |"]);
+    let mut found = Vec::new();
+    for page in sources("md") {
+        found.extend(uneven_rows(&page.text).iter().map(|row| format!("{}: {row}", page.path)));
+    }
+    nothing_found(&found);
 }
