@@ -36,7 +36,8 @@ Each layer stores only what was set in it, and takes precedence over the layers 
 | one start | `-H`, `-B` | `gnt-instance start` |
 
 The column \"applies\" says when a change reaches a running guest. Until then, `gnt-instance info` shows a change that waits
-for the next start as pending. A change of defaults is refused if an instance could no longer start with it.
+for the next start as pending. A NIC's own parameters, set with `--net`, are [hotplugged](devices.md#hotplug) instead.
+A change of defaults is refused if an instance could no longer start with it.
 
 A path must be below a directory that an admin has allowed with `gnt-cluster modify --allow-path DIRECTORY`.
 OS parameters (`-O`) have no table: each OS definition lists its own.
