@@ -120,7 +120,7 @@ const OTHERS: &[ParamDef] = &[
     ignored::<KvmExtra>(
         "kvm_extra",
         "",
-        "machine_layout decides whether a guest has a random number generator",
+        "it may name only a random number generator, and machine_layout decides whether a guest has one",
     ),
     fixed::<bool>("acpi", "True", "a clean shutdown needs ACPI"),
     fixed::<bool>("vnet_hdr", "True", "tap devices always use virtio headers"),
