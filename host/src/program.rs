@@ -118,7 +118,16 @@ impl Command<'_> {
         self.spawn_between(Some(stdin), self.log, &OpenFiles::default())
     }
 
-    fn spawn_between(&self, stdin: Option<&File>, stdout: &File, files: &OpenFiles) -> io::Result<Process> {
+    /// Starts it with the given standard input and output. Blocks until it is executed.
+    ///
+    /// # Errors
+    /// As for [`Command::spawn`].
+    pub fn spawn_between(
+        &self,
+        stdin: Option<&File>,
+        stdout: &File,
+        files: &OpenFiles,
+    ) -> io::Result<Process> {
         let file = find_program(self.program)?;
         let mut env = vec![c_string(OsStr::new(&format!("PATH={PATH}")))?];
         for (name, value) in self.env {
