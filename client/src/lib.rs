@@ -14,6 +14,7 @@ mod line;
 mod old_master;
 pub mod request;
 pub mod suggestions;
+pub mod sums;
 pub mod vnc;
 pub mod words;
 pub mod workflow;
