@@ -79,6 +79,7 @@ if [ "$purpose" = tests ]; then
     if lacks pkill; then missing="$missing procps"; fi
     if lacks jq; then missing="$missing jq"; fi
     if lacks xz; then missing="$missing xz-utils"; fi
+    if lacks pzstd; then missing="$missing zstd"; fi
     if lacks shellcheck; then missing="$missing shellcheck"; fi
     if lacks npm; then missing="$missing npm"; fi
     if lacks mkfs.ext2; then missing="$missing e2fsprogs"; fi

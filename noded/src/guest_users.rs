@@ -20,8 +20,8 @@ use std::{
 };
 
 use muster_host::{
-    Config, FileError, MODE_PRIVATE, MODE_PUBLIC, OpenFiles, Process, failed, find_program, make_dir,
-    make_private_dir, read_text, remove_file, spawn_detached, write_whole,
+    Command, Config, FileError, MODE_PRIVATE, MODE_PUBLIC, OpenFiles, Process, failed, find_program,
+    make_dir, make_private_dir, read_text, remove_file, spawn_detached, write_whole,
 };
 use uuid::Uuid;
 
@@ -212,7 +212,36 @@ impl GuestUsers {
         self.spawn_with(guest, program, Limit::raisable())
     }
 
+    /// Starts a program like [`GuestUsers::spawn`], with the given standard input and output.
+    pub(crate) fn spawn_filter(
+        &self,
+        guest: Uuid,
+        program: GuestProgram<'_>,
+        stdin: &File,
+        stdout: &File,
+    ) -> io::Result<Process> {
+        let arguments = &self.env_arguments(guest, &program, Limit::Hard)?;
+        let command = Command {
+            program: Path::new("env"),
+            arguments,
+            env: &[],
+            directory: Path::new("/"),
+            log: program.log,
+        };
+        command.spawn_between(Some(stdin), stdout, &program.files)
+    }
+
     fn spawn_with(&self, guest: Uuid, program: GuestProgram<'_>, limit: Limit) -> io::Result<Process> {
+        spawn_detached("env", &self.env_arguments(guest, &program, limit)?, &program.files, program.log)
+    }
+
+    /// Returns the arguments with which `env` runs a program as a guest's user.
+    fn env_arguments(
+        &self,
+        guest: Uuid,
+        program: &GuestProgram<'_>,
+        limit: Limit,
+    ) -> io::Result<Vec<String>> {
         let file = find_program(Path::new(program.name))?;
         let mut words = limit.words(program.disk_bytes_max.max(FILE_BYTES_MIN));
         // After the option of `env`, and before its command.
@@ -220,7 +249,7 @@ impl GuestUsers {
         words.extend(self.uid(guest).into_iter().flat_map(|uid| user(uid, program.groups)));
         words.push(file.display().to_string());
         words.extend_from_slice(program.arguments);
-        spawn_detached("env", &words, &program.files, program.log)
+        Ok(words)
     }
 }
 

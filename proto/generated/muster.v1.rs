@@ -8087,9 +8087,12 @@ pub struct UploadImageStart {
     /// The name that the image is to have.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// The digest that the file must have; empty for any.
+    /// The digest that the file must have as it is sent; empty for any.
     #[prost(string, tag = "2")]
     pub sha256: ::prost::alloc::string::String,
+    /// The limit on the length of the file, and of all that it is unpacked to. With 0, only the latter has one, of 32 GiB.
+    #[prost(uint64, tag = "3")]
+    pub bytes_max: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UploadImageResponse {
@@ -8097,8 +8100,12 @@ pub struct UploadImageResponse {
     pub node: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub upload: ::prost::alloc::string::String,
+    /// Describes the stored file, which differs from the sent one if that was unpacked or converted.
     #[prost(message, optional, tag = "3")]
     pub content: ::core::option::Option<ImageContent>,
+    /// Reasons to doubt that the file is a disk.
+    #[prost(string, repeated, tag = "4")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiscardUploadRequest {
@@ -8136,6 +8143,9 @@ pub struct StoreImageStart {
     /// The digest that an upload must have; empty for any.
     #[prost(string, tag = "5")]
     pub sha256: ::prost::alloc::string::String,
+    /// As in UploadImageStart.
+    #[prost(uint64, tag = "6")]
+    pub bytes_max: u64,
     #[prost(oneof = "store_image_start::Target", tags = "3, 4")]
     pub target: ::core::option::Option<store_image_start::Target>,
 }
@@ -8153,6 +8163,9 @@ pub mod store_image_start {
 pub struct StoreImageResponse {
     #[prost(message, optional, tag = "1")]
     pub content: ::core::option::Option<ImageContent>,
+    /// As in UploadImageResponse.
+    #[prost(string, repeated, tag = "2")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeImageRequest {
@@ -8324,7 +8337,7 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("muster.v1.ImageService", "CheckImageName"));
             self.inner.unary(req, path, codec).await
         }
-        /// Stores a file on a node, which validates it. The messages are a start, any number of chunks, and an end.
+        /// Stores a file on a node, which unpacks and validates it. The messages are a start, any number of chunks, and an end.
         pub async fn upload_image(
             &mut self,
             request: impl tonic::IntoStreamingRequest<
@@ -8398,7 +8411,7 @@ pub mod image_service_server {
             tonic::Response<super::CheckImageNameResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Stores a file on a node, which validates it. The messages are a start, any number of chunks, and an end.
+        /// Stores a file on a node, which unpacks and validates it. The messages are a start, any number of chunks, and an end.
         fn upload_image(
             &self,
             request: tonic::Request<tonic::Streaming<super::UploadImageRequest>>,

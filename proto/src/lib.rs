@@ -4,6 +4,7 @@
 
 pub mod convert;
 pub mod file_chunks;
+pub mod image_limits;
 pub mod progress;
 pub mod transport;
 pub mod v1;

@@ -81,7 +81,7 @@ pub(crate) use list::{
 };
 pub(crate) use network::{NetworkChanges, NetworkOperation, NetworkVerb, NewNetwork};
 pub(crate) use node::{EvacuateFlags, FailoverFlags, NodeOperation, NodeVerb, TokenVerb};
-pub(crate) use os::OsVerb;
+pub(crate) use os::{ImageChecks, OsVerb};
 pub(crate) use params::{BeFlag, DefaultsFlags, merged, with_shorthand};
 pub(crate) use placement::{BalanceFlags, CapacityFlags};
 pub(crate) use program::{ProgramVerb, ShellValue};

@@ -1,7 +1,8 @@
 //! Arguments of `gnt-os`.
 
-use clap::{ArgGroup, Subcommand, builder::NonEmptyStringValueParser};
-use muster_core::{names::OsName, os_image::Sha256Hex};
+use clap::{ArgGroup, Args, Subcommand, builder::NonEmptyStringValueParser};
+use muster_client::sums::{Algorithm, Digest};
+use muster_core::names::OsName;
 
 use super::{
     common::OperationFlags,
@@ -15,7 +16,9 @@ use super::{
 pub(crate) enum OsVerb {
     #[command(flatten)]
     Query(OsQuery),
-    /// Add a raw or qcow2 image that instances can be installed from
+    /// Add an image that instances can be installed from
+    ///
+    /// The image is raw, qcow2, VMDK, VHDX or VDI. It may be in a tar archive, and compressed with xz, gzip or zstd.
     #[command(after_help = "Example: gnt-os add debian13 debian-13-genericcloud-amd64.qcow2")]
     Add {
         /// The name by which -o selects the image
@@ -24,9 +27,8 @@ pub(crate) enum OsVerb {
         /// A file on this host, or an http or https URL that this host downloads
         #[arg(value_name = "FILE|URL", value_parser = NonEmptyStringValueParser::new())]
         source: String,
-        /// Refuse the file unless it has this SHA-256 digest
-        #[arg(long, value_name = "HEX", value_parser = sha256)]
-        sha256: Option<Sha256Hex>,
+        #[command(flatten)]
+        checks: ImageChecks,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -61,7 +63,32 @@ pub(crate) enum OsVerb {
     },
 }
 
-fn sha256(text: &str) -> Result<Sha256Hex, String> {
-    Sha256Hex::parse(text)
-        .ok_or_else(|| "expected 64 hexadecimal digits, as sha256sum prints them".to_owned())
+/// The conditions on the file of `gnt-os add`.
+#[derive(Debug, Args)]
+pub(crate) struct ImageChecks {
+    /// Refuse the file unless it has this SHA-256 digest
+    #[arg(long, value_name = "HEX", value_parser = |text: &str| digest(Algorithm::Sha256, text))]
+    pub(crate) sha256: Option<Digest>,
+    /// Refuse the file unless it has this SHA-512 digest
+    #[arg(long, value_name = "HEX", value_parser = |text: &str| digest(Algorithm::Sha512, text))]
+    pub(crate) sha512: Option<Digest>,
+    /// Refuse the file unless it has the digest that this sums file, such as SHA512SUMS, lists for its name
+    #[arg(long, value_name = "FILE|URL", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(conflicts_with_all = ["sha256", "sha512"])]
+    pub(crate) sums: Option<String>,
+    /// Refuse the file if it is larger than this, or unpacks to more; without it, unpacking stops at 32G
+    #[arg(long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
+    pub(crate) max_size: Option<u64>,
+}
+
+fn digest(algorithm: Algorithm, text: &str) -> Result<Digest, String> {
+    let expected =
+        format!("expected {} hexadecimal digits, as {}sum prints them", algorithm.digits(), algorithm.key());
+    match Digest::parse(text) {
+        Some(digest) if digest.algorithm() == algorithm => Ok(digest),
+        Some(other) => {
+            Err(format!("{expected}; for a digest of this length, use --{}", other.algorithm().key()))
+        }
+        None => Err(expected),
+    }
 }

@@ -2,6 +2,10 @@
 
 use std::{fs::File, io, os::unix::fs::FileExt};
 
+use super::error::Refusal;
+
+pub(super) const SECTOR_BYTES: u64 = 512;
+
 /// A source of bytes at arbitrary offsets.
 pub trait ReadAt {
     /// Reads exactly `length` bytes.
@@ -24,6 +28,35 @@ impl ReadAt for &[u8] {
         let part = || self.get(usize::try_from(offset).ok()?..)?.get(..usize::try_from(length).ok()?);
         Ok(part().ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
     }
+}
+
+/// A file of known length. A part beyond its end means that it is truncated.
+pub(super) struct Bounded<'a> {
+    pub(super) file: &'a dyn ReadAt,
+    pub(super) length: u64,
+}
+
+impl Bounded<'_> {
+    /// Checks that a part lies within the file. `what` names it in the error.
+    pub(super) fn require(&self, offset: u64, bytes: u64, what: &'static str) -> Result<(), Refusal> {
+        match offset.saturating_add(bytes) {
+            needed if bytes > 0 && needed > self.length => {
+                Err(Refusal::Truncated { length: self.length, what, needed })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Reads a part. The caller bounds `bytes`.
+    pub(super) fn read(&self, offset: u64, bytes: u64, what: &'static str) -> Result<Vec<u8>, Refusal> {
+        self.require(offset, bytes, what)?;
+        Ok(self.file.bytes_at(offset, bytes)?)
+    }
+}
+
+/// Returns whether `bytes` contain `signature` at `offset`.
+pub(super) fn has(bytes: &[u8], offset: usize, signature: &[u8]) -> bool {
+    bytes.get(offset..).is_some_and(|rest| rest.starts_with(signature))
 }
 
 /// Decodes a big-endian number of at most 8 bytes.

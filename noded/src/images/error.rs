@@ -2,8 +2,10 @@
 
 use std::{io, path::PathBuf};
 
+use muster_core::text::size;
 use muster_host::FileError;
 
+use super::sandbox::Tool;
 use crate::{cancel::ENDED, guest_users::GuestUserError, image::ImageError, storage::StorageError};
 
 /// The reason why a file is not a usable image.
@@ -14,6 +16,21 @@ pub enum Refusal {
     Empty,
     #[error("the file is {what}, not a raw or qcow2 image: {advice}")]
     Foreign { what: &'static str, advice: &'static str },
+    #[error("the file is text, not a disk: it starts with {0:?}; check that you named the image itself")]
+    Text(String),
+    #[error("the file cannot be a disk: it has {0} bytes, which is less than a sector")]
+    TooShort(u64),
+    #[error(
+        "{what} exceeds the size limit of {}: if that is expected, raise the limit with --max-size",
+        size(.bytes_max.div_ceil(1 << 20))
+    )]
+    OverLimit { what: &'static str, bytes_max: u64 },
+    #[error("the file has more than {0} layers of compression and archives: unpack it yourself")]
+    TooManyLayers(usize),
+    #[error("the {program} data is truncated or corrupt ({message}): get an intact copy")]
+    Undecodable { program: &'static str, message: String },
+    #[error("the tar archive {0}: add the disk image itself")]
+    Archive(String),
     #[error("the image refers to {0}: make it self-contained with qemu-img convert -O qcow2 FILE NEW")]
     RefersTo(&'static str),
     #[error("the image is encrypted: decrypt it with qemu-img convert")]
@@ -34,6 +51,12 @@ pub enum Refusal {
 pub(crate) enum ImageFileError {
     #[error(transparent)]
     Refused(#[from] Refusal),
+    #[error("{name:?} in the tar archive")]
+    Member {
+        name: String,
+        #[source]
+        source: Refusal,
+    },
     #[error("wrong SHA-256 digest: expected {expected}, but the file has {found}")]
     Digest { expected: String, found: String },
     #[error("the transfer is invalid: {0}")]
@@ -48,12 +71,14 @@ pub(crate) enum ImageFileError {
     NoUpload,
     #[error("the format or size of the upload differs from that in the operation")]
     OtherContent,
-    #[error("qcow2 images need qemu-img, from the package qemu-utils")]
-    NoQemuImg(#[source] io::Error),
-    #[error("qemu-img {verb} {outcome}")]
-    QemuImg { verb: &'static str, outcome: String },
-    #[error("could not run qemu-img")]
-    Run(#[source] io::Error),
+    #[error("{} need {}, from the package {}", .0.needed_by, .0.name, .0.package)]
+    NotInstalled(&'static Tool, #[source] io::Error),
+    #[error("{program} {outcome}")]
+    Program { program: &'static str, outcome: String },
+    #[error("could not run {0}")]
+    Run(&'static str, #[source] io::Error),
+    #[error("processing the image did not finish within {0} s")]
+    TimedOut(u64),
     #[error("the file system of {} is full: free some space and try again", .0.display())]
     Full(PathBuf),
     #[error("{ENDED}")]

@@ -4,15 +4,14 @@ use std::{fs::File, path::Path};
 
 use muster_core::os_image::ImageFormat;
 use muster_host::failed;
-use uuid::Uuid;
 
 use super::{
     error::ImageFileError,
     format::{Header, Origin, identify},
     qcow2::check_tables,
-    qemu_img::{self, QemuImg, Sandbox},
+    qemu_img::{QEMU_IMG, QemuImg},
+    sandbox::Runner,
 };
-use crate::cancel::Cancel;
 
 /// An open image whose header has been accepted.
 pub(super) struct ImageFile {
@@ -32,21 +31,15 @@ impl ImageFile {
         let length = file.metadata().map_err(failed("inspect", path))?.len();
         let header = identify(&file, length, origin)?;
         if header.format == ImageFormat::Qcow2 {
-            qemu_img::find()?;
+            QEMU_IMG.find()?;
         }
         Ok(ImageFile { file, length, header })
     }
 
-    /// Checks the structure of a qcow2 image, and returns the runner that may then read it as the user of `owner`.
-    pub(super) fn checked_qcow2<'a>(
-        &self,
-        sandbox: &'a Sandbox,
-        owner: Uuid,
-        cancel: &'a Cancel,
-    ) -> Result<QemuImg<'a>, ImageFileError> {
+    /// Checks the structure of a qcow2 image, after which `qemu-img` may read it.
+    pub(super) fn checked_qcow2<'a>(&self, runner: &'a Runner<'a>) -> Result<QemuImg<'a>, ImageFileError> {
         check_tables(&self.file, self.length)?;
-        let qemu_img =
-            QemuImg::new(sandbox, &self.file, self.length, self.header.virtual_bytes, owner, cancel)?;
+        let qemu_img = QemuImg::new(runner, &self.file, ImageFormat::Qcow2.as_str())?;
         qemu_img.check()?;
         Ok(qemu_img)
     }

@@ -3,19 +3,20 @@
 use muster_core::os_image::ImageFormat;
 
 use super::{
-    bytes::{ReadAt, little_endian},
+    bytes::{ReadAt, SECTOR_BYTES, has},
     error::Refusal,
     qcow2,
+    raw::{self, has_boot_signature, partitioned_sectors},
 };
 
 /// The length of the start of a file that holds all signatures.
-pub(super) const HEAD_BYTES: u64 = 64 * 1024;
-const SECTOR_BYTES: u64 = 512;
+pub(super) const HEAD_BYTES: u64 = 72 * 1024;
 
 const CONVERT: &str = "convert it with qemu-img convert -O qcow2 FILE NEW";
 const EXTRACT: &str = "extract the disk image from it";
 
-/// The offset and bytes of a signature, the kind of file, and advice.
+/// The offset and bytes of a signature, the kind of file, and advice. Those that an upload may have are unpacked
+/// before they get here.
 const FOREIGN: [(usize, &[u8], &str, &str); 16] = [
     (0, b"\xfd7zXZ\0", "compressed with xz", "decompress it with unxz"),
     (0, b"\x1f\x8b\x08", "compressed with gzip", "decompress it with gunzip"),
@@ -26,7 +27,7 @@ const FOREIGN: [(usize, &[u8], &str, &str); 16] = [
     (0, b"PK\x03\x04", "a zip archive", EXTRACT),
     (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive", EXTRACT),
     (0, b"KDMV", "a VMDK disk", CONVERT),
-    (0, b"COWD", "a VMDK disk", CONVERT),
+    (0, b"COWD", "a VMDK snapshot of ESX", CONVERT),
     (0, b"# Disk DescriptorFile", "a VMDK descriptor", CONVERT),
     (0, b"conectix", "a VHD disk", CONVERT),
     (0, b"vhdxfile", "a VHDX disk", CONVERT),
@@ -57,7 +58,10 @@ pub struct Header {
 pub fn identify(file: &impl ReadAt, length: u64, origin: Origin) -> Result<Header, Refusal> {
     let head = file.bytes_at(0, length.min(HEAD_BYTES))?;
     let header = identify_head(&head, length, origin)?;
-    if origin == Origin::Upload && header.format == ImageFormat::Raw && length >= SECTOR_BYTES {
+    if origin == Origin::Upload && header.format == ImageFormat::Raw {
+        if length < SECTOR_BYTES {
+            return Err(Refusal::TooShort(length));
+        }
         // A fixed VHD is raw data with a footer.
         if file.bytes_at(length - SECTOR_BYTES, 8)? == b"conectix" {
             return Err(Refusal::Foreign {
@@ -78,6 +82,9 @@ pub(super) fn identify_head(head: &[u8], length: u64, origin: Origin) -> Result<
     if head.is_empty() {
         return Err(Refusal::Empty);
     }
+    if origin == Origin::Upload && is_vmdk_descriptor(head) {
+        return Err(Refusal::RefersTo("the extent files of a VMDK descriptor"));
+    }
     let may_boot = origin == Origin::Definition && has_boot_signature(head);
     if let Some((what, advice)) = foreign(head).filter(|_| !may_boot) {
         return Err(Refusal::Foreign { what, advice });
@@ -90,15 +97,22 @@ pub(super) fn identify_head(head: &[u8], length: u64, origin: Origin) -> Result<
         let advice = "boot an instance from it with -H cdrom_image_path=FILE,boot_order=cdrom";
         return Err(Refusal::Foreign { what: "an ISO file", advice });
     }
+    if origin == Origin::Upload && raw::is_text(head, length) {
+        return Err(Refusal::Text(raw::first_line(head)));
+    }
     Ok(Header { format: ImageFormat::Raw, virtual_bytes: length })
 }
 
-fn has(head: &[u8], offset: usize, signature: &[u8]) -> bool {
-    head.get(offset..).is_some_and(|rest| rest.starts_with(signature))
+/// Returns whether a file is the text that lists the extents of a VMDK disk. Its first line is only a comment.
+pub(super) fn is_vmdk_descriptor(head: &[u8]) -> bool {
+    let text = head.split(|byte| *byte == 0).next().unwrap_or_default();
+    text.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"createType"))
 }
 
-fn has_boot_signature(head: &[u8]) -> bool {
-    has(head, 510, b"\x55\xaa")
+/// Returns whether a file has the signature of a disk format, whether that is supported or not.
+pub(super) fn has_disk_signature(head: &[u8]) -> bool {
+    let is_foreign_disk = foreign(head).is_some_and(|(_, advice)| advice == CONVERT);
+    is_foreign_disk || head.starts_with(qcow2::MAGIC) || is_vmdk_descriptor(head)
 }
 
 fn foreign(head: &[u8]) -> Option<(&'static str, &'static str)> {
@@ -109,23 +123,4 @@ fn foreign(head: &[u8]) -> Option<(&'static str, &'static str)> {
     }
     let found = FOREIGN.iter().find(|(offset, signature, ..)| has(head, *offset, signature));
     found.map(|(_, _, what, advice)| (*what, *advice))
-}
-
-/// Returns the number of sectors that a GPT or MBR covers, or 0 without a partition table.
-fn partitioned_sectors(head: &[u8]) -> u64 {
-    const PROTECTIVE: u8 = 0xee;
-    if !has_boot_signature(head) {
-        return 0;
-    }
-    let entries = || head[446..510].chunks_exact(16);
-    // The boot sector of a file system has the same signature, and code in the place of the table.
-    if entries().any(|entry| entry[0] & 0x7f != 0) {
-        return 0;
-    }
-    if entries().any(|entry| entry[4] == PROTECTIVE) {
-        let backup_header = head.get(544..552).filter(|_| has(head, 512, b"EFI PART"));
-        return backup_header.map_or(0, |sector| little_endian(sector).saturating_add(1));
-    }
-    let used = entries().filter(|entry| entry[4] != 0);
-    used.map(|entry| little_endian(&entry[8..12]) + little_endian(&entry[12..16])).max().unwrap_or(0)
 }

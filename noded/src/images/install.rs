@@ -9,7 +9,7 @@ use super::{
     error::{ImageFileError, Refusal},
     file::ImageFile,
     format::Origin,
-    qemu_img::Sandbox,
+    sandbox::{Runner, Sandbox, time_limit},
     sparse::data_runs,
 };
 use crate::{
@@ -47,7 +47,8 @@ pub(crate) fn install(
     match image.header.format {
         ImageFormat::Raw => copy(&image.file, needed, begin()?, |_, _| (), tell, cancel),
         ImageFormat::Qcow2 => {
-            let raw = image.checked_qcow2(sandbox, guest.uuid, cancel)?.to_raw(tell)?;
+            let runner = Runner::new(sandbox, guest.uuid, time_limit(image.length), cancel);
+            let raw = image.checked_qcow2(&runner)?.to_raw(needed, tell)?;
             // This keeps the data from taking its space twice. Where it fails, the space is freed at the end.
             let free = |offset, bytes| {
                 fallocate(&raw, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, offset, bytes)

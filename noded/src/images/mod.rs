@@ -2,10 +2,12 @@
 //!
 //! | modules | contents |
 //! |---|---|
-//! | `format`, `qcow2`, `bytes` | pure parsers that recognize and validate a file |
-//! | `file`, `qemu_img` | opening and validating a file, and running `qemu-img` on it |
+//! | `format`, `raw`, `qcow2`, `zstd`, `bytes` | pure parsers that recognize and validate a file |
+//! | `file` | opening and validating a raw or qcow2 file |
+//! | `sandbox`, `qemu_img` | running unprivileged programs on a file |
+//! | `unpack` | turning a compressed file, an archive or another disk format into raw or qcow2 |
 //! | `install`, `sparse` | writing an image to a disk |
-//! | `store`, `receive` | the node's directory of uploaded images |
+//! | `store`, `receive`, `partial` | the node's directory of uploaded images |
 //! | `service` | the gRPC service that transfers them |
 
 mod bytes;
@@ -13,26 +15,33 @@ mod error;
 mod file;
 mod format;
 mod install;
+mod partial;
 mod qcow2;
 mod qemu_img;
+mod raw;
 mod receive;
+mod sandbox;
 mod service;
 mod sparse;
 mod store;
 #[cfg(test)]
 mod tests;
+mod unpack;
+mod zstd;
 
 pub use self::{
     bytes::ReadAt,
     error::Refusal,
     format::{Header, Origin, identify},
     qcow2::check_tables,
+    unpack::{Compression, DiskFormat, Extent, Member, Packing, find_disk},
+    zstd::content_bytes_min,
 };
 pub(crate) use self::{
     error::ImageFileError,
     file::inspect,
     install::install,
-    qemu_img::Sandbox,
+    sandbox::Sandbox,
     service::ImageGrpc,
     store::{DIRECTORY, ImageStore},
 };

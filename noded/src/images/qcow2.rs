@@ -3,9 +3,12 @@
 //! QEMU reads zeros beyond the end of a file, and `qemu-img check` accepts a last cluster that is cut short. A truncated
 //! image would therefore be converted without an error, unless [`check_tables`] refused it.
 
+use miniz_oxide::inflate::decompress_to_vec_with_limit;
+
 use super::{
-    bytes::{ReadAt, big_endian},
+    bytes::{Bounded, ReadAt, SECTOR_BYTES, big_endian},
     error::Refusal,
+    zstd,
 };
 use crate::image::bytes_u64;
 
@@ -14,6 +17,7 @@ pub(super) const MAGIC: &[u8] = b"QFI\xfb";
 /// Bits of the field `incompatible_features`.
 const CORRUPT: u64 = 1 << 1;
 const DATA_FILE: u64 = 1 << 2;
+const ZSTD: u64 = 1 << 3;
 const EXTENDED_L2: u64 = 1 << 4;
 const KNOWN_FEATURES: u64 = 0x1f;
 
@@ -24,7 +28,6 @@ const ALL_ZEROS: u64 = 1;
 
 /// QEMU's limit on the L1 table. That on the refcount table is lower.
 const TABLE_BYTES_MAX: u64 = 32 * 1024 * 1024;
-const SECTOR_BYTES: u64 = 512;
 const SUBCLUSTERS: u64 = 32;
 
 /// The fields of a header that locate an image's data.
@@ -32,6 +35,7 @@ pub(super) struct Layout {
     pub(super) virtual_bytes: u64,
     cluster_bits: u64,
     has_subclusters: bool,
+    uses_zstd: bool,
     /// The offset and length of each table.
     l1: (u64, u64),
     refcounts: (u64, u64),
@@ -84,6 +88,7 @@ impl Layout {
             virtual_bytes,
             cluster_bits,
             has_subclusters: features & EXTENDED_L2 != 0,
+            uses_zstd: features & ZSTD != 0,
             l1,
             refcounts,
         })
@@ -96,7 +101,7 @@ impl Layout {
             let offset_bits = 62 - (self.cluster_bits - 8);
             let offset = descriptor & ((1 << offset_bits) - 1);
             let sectors = ((descriptor & (COMPRESSED - 1)) >> offset_bits) + 1;
-            return (offset - offset % SECTOR_BYTES, sectors * SECTOR_BYTES);
+            return (offset, sectors * SECTOR_BYTES - offset % SECTOR_BYTES);
         }
         let stored = if self.has_subclusters {
             let allocated = big_endian(&entry[12..16]);
@@ -108,6 +113,18 @@ impl Layout {
         };
         (descriptor & OFFSET, stored.min(self.virtual_bytes.saturating_sub(position)))
     }
+
+    /// Checks compressed data whose last sector extends beyond the file, which is fine if the data itself does not.
+    /// QEMU cannot tell: the zeros that it reads there often decompress to a whole cluster.
+    fn check_last_compressed(&self, file: &Bounded<'_>, (offset, bytes): (u64, u64)) -> Result<(), Refusal> {
+        let data = file.read(offset, file.length - offset, "a data cluster")?;
+        let is_complete = if self.uses_zstd {
+            zstd::starts_with_whole_frame(&data)
+        } else {
+            decompress_to_vec_with_limit(&data, 2 << self.cluster_bits).is_ok()
+        };
+        if is_complete { Ok(()) } else { file.require(offset, bytes, "a data cluster") }
+    }
 }
 
 /// Checks that all tables and data clusters of a qcow2 file lie within its `length` bytes.
@@ -116,23 +133,18 @@ impl Layout {
 /// When the header is refused, or the file is truncated.
 pub fn check_tables(file: &impl ReadAt, length: u64) -> Result<(), Refusal> {
     let layout = Layout::parse(&file.bytes_at(0, length.min(SECTOR_BYTES))?)?;
-    let within = |(offset, bytes): (u64, u64), what| match offset.saturating_add(bytes) {
-        needed if bytes > 0 && needed > length => Err(Refusal::Truncated { length, what, needed }),
-        _ => Ok(()),
-    };
-    let table = |place: (u64, u64), what| -> Result<Vec<u8>, Refusal> {
-        within(place, what)?;
-        Ok(file.bytes_at(place.0, place.1)?)
-    };
+    let file = Bounded { file, length };
+    let table = |(offset, bytes): (u64, u64), what| file.read(offset, bytes, what);
     let cluster = 1_u64 << layout.cluster_bits;
     for entry in table(layout.refcounts, "its refcount table")?.chunks_exact(8) {
         let offset = big_endian(entry) & !(SECTOR_BYTES - 1);
-        within((offset, if offset == 0 { 0 } else { cluster }), "a refcount block")?;
+        file.require(offset, if offset == 0 { 0 } else { cluster }, "a refcount block")?;
     }
     let entry_bytes = if layout.has_subclusters { 16 } else { 8 };
     let entries = cluster / bytes_u64(entry_bytes);
     // Entries that share one table must not make this read more than the file's length.
     let mut tables_left = length / cluster;
+    let mut last_compressed = None;
     for (l1_index, entry) in (0_u64..).zip(table(layout.l1, "its L1 table")?.chunks_exact(8)) {
         let offset = big_endian(entry) & OFFSET;
         if offset == 0 {
@@ -142,8 +154,15 @@ pub fn check_tables(file: &impl ReadAt, length: u64) -> Result<(), Refusal> {
         tables_left =
             tables_left.checked_sub(1).ok_or_else(|| Refusal::Corrupt("its L2 tables overlap".to_owned()))?;
         for (index, entry) in (l1_index * entries..).zip(l2.chunks_exact(entry_bytes)) {
-            within(layout.data(entry, index.saturating_mul(cluster)), "a data cluster")?;
+            let (offset, bytes) = layout.data(entry, index.saturating_mul(cluster));
+            let ends_in_partial_sector =
+                offset < length && (1..SECTOR_BYTES).contains(&(offset + bytes).saturating_sub(length));
+            if ends_in_partial_sector && big_endian(&entry[..8]) & COMPRESSED != 0 {
+                last_compressed = last_compressed.max(Some((offset, bytes)));
+            } else {
+                file.require(offset, bytes, "a data cluster")?;
+            }
         }
     }
-    Ok(())
+    last_compressed.map_or(Ok(()), |place| layout.check_last_compressed(&file, place))
 }

@@ -2,7 +2,7 @@
 
 use std::{fs::File, sync::Arc, time::Duration};
 
-use muster_core::os_image::{ImageContent, OsImage, Sha256Hex};
+use muster_core::os_image::{OsImage, Sha256Hex};
 use muster_host::{error_chain, failed};
 use muster_node::{Access, Agent, Events, MasterContext};
 use muster_proto::{
@@ -19,7 +19,7 @@ use uuid::Uuid;
 
 use super::{
     error::{ImageFileError, Refusal},
-    receive::{Incoming, Receiver},
+    receive::{Incoming, Receiver, Stored},
     store::{CopyState, ImageStore},
 };
 use crate::{
@@ -67,15 +67,16 @@ fn parse_image(wire: Option<v1::OsImage>) -> Result<OsImage, Status> {
     Ok(wire.ok_or_else(|| Status::invalid_argument("the image is missing"))?.try_into()?)
 }
 
-fn parse_incoming(target: Option<Target>, sha256: &str) -> Result<Incoming, Status> {
+fn parse_incoming(start: v1::StoreImageStart) -> Result<Incoming, Status> {
+    let v1::StoreImageStart { target, sha256, bytes_max, .. } = start;
     match target.ok_or_else(|| Status::invalid_argument("the target is missing"))? {
         Target::Image(image) => parse_image(Some(image)).map(Incoming::Copy),
         Target::UploadUuid(upload) => {
-            let parsed = Sha256Hex::parse(sha256);
+            let parsed = Sha256Hex::parse(&sha256);
             if parsed.is_none() && !sha256.is_empty() {
                 return Err(Status::invalid_argument("sha256 must have 64 hexadecimal digits"));
             }
-            Ok(Incoming::Upload { upload: parse_uuid(&upload)?, sha256: parsed })
+            Ok(Incoming::Upload { upload: parse_uuid(&upload)?, sha256: parsed, bytes_max })
         }
     }
 }
@@ -125,7 +126,7 @@ fn receive(
     mut parts: Streaming<v1::StoreImageRequest>,
     may_continue: impl Fn() -> Result<(), Status>,
     cancel: &Cancel,
-) -> Result<ImageContent, Status> {
+) -> Result<Stored, Status> {
     loop {
         let part = Handle::current().block_on(async {
             tokio::select! {
@@ -172,12 +173,12 @@ impl NodeImageService for ImageGrpc {
     ) -> Result<Response<v1::StoreImageResponse>, Status> {
         let peer = Peer::of(&request)?.clone();
         let mut parts = request.into_inner();
-        let Some(Part::Start(start)) = next_part(&mut parts).await? else {
+        let Some(Part::Start(mut start)) = next_part(&mut parts).await? else {
             return Err(Status::invalid_argument("the first message must name the image"));
         };
-        let (context, transfer) = self.begin(&peer, start.context, start.job_id).await?;
-        let (incoming, agent) = (parse_incoming(start.target, &start.sha256)?, self.agent.clone());
-        let content = self.run(transfer, move |store, cancel| {
+        let (context, transfer) = self.begin(&peer, start.context.take(), start.job_id).await?;
+        let (incoming, agent) = (parse_incoming(start)?, self.agent.clone());
+        let stored = self.run(transfer, move |store, cancel| {
             receive(
                 Receiver::begin(store, incoming)?,
                 parts,
@@ -185,7 +186,8 @@ impl NodeImageService for ImageGrpc {
                 cancel,
             )
         });
-        Ok(Response::new(v1::StoreImageResponse { content: Some(content.await?.into()) }))
+        let Stored { content, warnings } = stored.await?;
+        Ok(Response::new(v1::StoreImageResponse { content: Some(content.into()), warnings }))
     }
 
     async fn send_image(

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `UUID` | an image |
 //! | `UUID.upload` | a valid upload that waits for its job |
-//! | `*.part` | a transfer in progress |
+//! | `*.part` | a transfer in progress, or a stage of unpacking it |
 
 use std::{
     fs::{self, File},
@@ -27,7 +27,7 @@ use super::{
     error::ImageFileError,
     file::ImageFile,
     format::{Header, Origin},
-    qemu_img::Sandbox,
+    sandbox::Sandbox,
 };
 use crate::{
     cancel::Cancel,
@@ -71,7 +71,7 @@ pub(super) fn check_digest(expected: &Sha256Hex, found: &Sha256Hex) -> Result<()
     Err(ImageFileError::Digest { expected: expected.to_string(), found: found.to_string() })
 }
 
-fn digest(mut file: &File, path: &Path, cancel: &Cancel) -> Result<Sha256Hex, ImageFileError> {
+pub(super) fn digest(mut file: &File, path: &Path, cancel: &Cancel) -> Result<Sha256Hex, ImageFileError> {
     let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 1024 * 1024]);
     while !cancel.is_cancelled() {
         match io::Read::read(&mut file, &mut buffer).map_err(failed("read", path))? {

@@ -42,6 +42,28 @@ fn every_cut_that_loses_data_is_refused() {
     }
 }
 
+/// QEMU would read zeros in the place of the missing bytes, which can decompress to wrong data without an error.
+#[test]
+fn the_last_compressed_sector_may_be_partial_but_its_data_may_not() {
+    for compression in ["zlib", "zstd"] {
+        let folder = tempfile::tempdir().unwrap();
+        let line = format!(
+            "seq 20000 >data && qemu-img create -q -f qcow2 -o compression_type={compression} image 1M \
+             && qemu-io -c 'write -q -c -P 7 0 64k' -c 'write -q -c -s data 64k 64k' image"
+        );
+        assert!(Command::new("sh").args(["-c", &line]).current_dir(&folder).status().unwrap().success());
+        let image = fs::read(folder.path().join("image")).unwrap();
+        tables(&image).unwrap_or_else(|error| panic!("{compression}: {error}"));
+        for cut in (1..40).chain([511, 512, 513]) {
+            let found = tables(&image[..image.len() - cut]);
+            assert!(
+                matches!(found, Err(Refusal::Truncated { .. })),
+                "{compression}, {cut} bytes less: {found:?}"
+            );
+        }
+    }
+}
+
 #[test]
 fn raw_content_is_checked_strictly_only_for_uploads() {
     let with = |parts: &[(usize, &[u8])]| {
@@ -65,6 +87,10 @@ fn raw_content_is_checked_strictly_only_for_uploads() {
         (with(&[boot, (0x8001, b"CD001")]), "cdrom_image_path"),
         (with(&[boot, (65024, b"conectix")]), "a VHD disk"),
         (with(&[boot, (257, b"ustar")]), "a tar archive"),
+        (vec![b'x'; 4096], ""),
+        (vec![0xff; 4096], ""),
+        (b"a line of text.\n".repeat(256), "the file is text"),
+        (vec![0; 511], "less than a sector"),
     ] {
         let refusal =
             |origin| identify(&&file[..], bytes_u64(file.len()), origin).err().map(|it| it.to_string());

@@ -3,7 +3,7 @@
 use std::{
     io::{BufRead, BufReader, Write},
     net::TcpListener,
-    sync::{Arc, Mutex},
+    sync::{Arc, LazyLock, Mutex},
 };
 
 use super::files::{Files, MIB, assert_holds_content, content, stored};
@@ -15,6 +15,12 @@ struct Server {
     /// The header lines of all requests.
     seen: Arc<Mutex<Vec<String>>>,
 }
+
+/// An archive of the disk, and its SHA-512 digest.
+static PACKED: LazyLock<(Vec<u8>, String)> = LazyLock::new(|| {
+    let files = Files::new();
+    (std::fs::read(files.make("packed", "tar -cJ disk.raw")).unwrap(), files.sha512("packed"))
+});
 
 fn response(path: &str) -> Vec<u8> {
     let (image, half) = (content(), &content()[..2 * MIB]);
@@ -32,6 +38,10 @@ fn response(path: &str) -> Vec<u8> {
         "/loop" => redirect("/loop"),
         "/broken" => message(&whole, half),
         "/broken-chunked" => chunked(half, b""),
+        "/disk%201.tar.xz" => message("200 OK", &PACKED.0),
+        "/SHA512SUMS" => {
+            message("200 OK", format!("{}  disk 1.tar.xz\n{0}  disk.raw\n", PACKED.1).as_bytes())
+        }
         "/page" => message("200 OK", b"\n<!DOCTYPE html><title>Log in</title>"),
         _ => message("404 Not Found\r\nContent-Length: 0", b""),
     }
@@ -89,6 +99,26 @@ fn an_image_is_downloaded_through_redirects_and_proxies() {
     assert!(server.has_seen("CONNECT"));
     assert_eq!(stored(&cluster, 1).len(), 4);
     stored(&cluster, 1).iter().for_each(|path| assert_holds_content(path, 4));
+}
+
+#[test]
+fn an_archive_and_its_sums_file_are_downloaded() {
+    let (cluster, server) = (Cluster::up(1), Server::start());
+    let at = format!("http://me:hunter2@{}", server.address);
+    for (image, sums, expected) in [
+        ("disk%201.tar.xz", "absent", "/absent: 127.0.0.1 responded with 404"),
+        ("disk%201.tar.xz", "page", "/page: it has no SHA-256 or SHA-512 digest"),
+        ("disk.raw", "SHA512SUMS", "wrong SHA-512 digest"),
+    ] {
+        add(&cluster, &format!("a {at}/{image} --sums {at}/{sums}"), &[])
+            .exits(1)
+            .says(&[expected])
+            .does_not_say("hunter2");
+    }
+    assert!(!server.has_seen("tar.xz"), "the sums file is read first");
+    add(&cluster, &format!("a {at}/disk%201.tar.xz?mirror=1 --sums {at}/SHA512SUMS"), &[]).exits(0);
+    let [image] = &stored(&cluster, 1)[..] else { panic!("{:?}", stored(&cluster, 1)) };
+    assert_holds_content(image, 4);
 }
 
 #[test]

@@ -46,6 +46,12 @@ impl Files {
         run(command).exits(0).stdout
     }
 
+    /// Writes the output of a shell command to a file.
+    pub(super) fn make(&self, name: &str, line: &str) -> String {
+        self.shell(&format!("({line}) >{name}"));
+        self.path(name)
+    }
+
     /// Converts `disk.raw` with the options of `qemu-img convert`.
     pub(super) fn convert(&self, name: &str, options: &str) -> String {
         self.shell(&format!("qemu-img convert -f raw {options} disk.raw {name}"));
@@ -54,6 +60,10 @@ impl Files {
 
     pub(super) fn sha256(&self, name: &str) -> String {
         self.shell(&format!("sha256sum {name}"))[..64].to_owned()
+    }
+
+    pub(super) fn sha512(&self, name: &str) -> String {
+        self.shell(&format!("sha512sum {name}"))[..128].to_owned()
     }
 }
 

@@ -1,8 +1,11 @@
-//! Uploaded images: downloads, refusals, installation and the copies on the nodes.
+//! Uploaded images: downloads, digests, unpacking, refusals, installation and the copies on the nodes.
 
 mod copies;
+mod digests;
 mod downloads;
 mod files;
 mod installs;
+mod limits;
+mod packed;
 mod refusals;
 mod uploads;

@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use super::files::{Files, MIB, content};
+use super::files::{Files, MIB, content, first_disk};
 use crate::cluster::Cluster;
 
 #[track_caller]
-fn assert_refused(cases: &[(String, &str)]) {
+pub(super) fn assert_refused(cases: &[(String, &str)]) {
     let cluster = Cluster::up(1);
     let (before, jobs) = (cluster.snapshot(), cluster.jobs().len());
     for (path, expected) in cases {
@@ -16,7 +16,7 @@ fn assert_refused(cases: &[(String, &str)]) {
     assert_eq!(cluster.jobs().len(), jobs);
 }
 
-fn patched(mut bytes: Vec<u8>, parts: &[(usize, &[u8])]) -> Vec<u8> {
+pub(super) fn patched(mut bytes: Vec<u8>, parts: &[(usize, &[u8])]) -> Vec<u8> {
     parts.iter().for_each(|(offset, part)| bytes[*offset..][..part.len()].copy_from_slice(part));
     bytes
 }
@@ -24,19 +24,11 @@ fn patched(mut bytes: Vec<u8>, parts: &[(usize, &[u8])]) -> Vec<u8> {
 #[test]
 fn other_kinds_of_files_do_not_pass_as_raw() {
     let files = Files::new();
-    files.shell("gzip -k disk.raw && tar cf disk.tar disk.raw");
     let with = |name, parts: &[(usize, &[u8])]| files.write(name, &patched(content(), parts));
     assert_refused(&[
         (files.path("absent"), "No such file"),
         (files.path(""), "Is a directory"),
         (files.write("empty", b""), "the file is empty"),
-        (
-            files.path("disk.raw.gz"),
-            "compressed with gzip, not a raw or qcow2 image: decompress it with gunzip",
-        ),
-        (files.path("disk.tar"), "a tar archive"),
-        (with("xz", &[(0, b"\xfd7zXZ\0")]), "compressed with xz"),
-        (with("zst", &[(0, b"\x28\xb5\x2f\xfd")]), "compressed with zstd"),
         (with("bz2", &[(0, b"BZh91AY&SY")]), "compressed with bzip2"),
         (with("zip", &[(0, b"PK\x03\x04")]), "a zip archive"),
         (with("iso", &[(0x8001, b"CD001")]), "cdrom_image_path"),
@@ -44,14 +36,63 @@ fn other_kinds_of_files_do_not_pass_as_raw() {
             with("mbr", &[(446, &[0; 64]), (450, b"\x83\0\0\0\0\x08\0\0\0\x20"), (510, b"\x55\xaa")]),
             "truncated",
         ),
-        (files.convert("vmdk", "-O vmdk"), "a VMDK disk, not a raw or qcow2 image: convert it with qemu-img"),
         (files.convert("vhd", "-O vpc"), "a VHD disk"),
         (files.convert("fixed.vhd", "-O vpc -o subformat=fixed"), "a VHD disk"),
-        (files.convert("vhdx", "-O vhdx"), "a VHDX disk"),
-        (files.convert("vdi", "-O vdi"), "a VDI disk"),
         (files.convert("qed", "-O qed"), "a QED disk"),
         (files.convert("qcow", "-O qcow"), "version 1 of qcow"),
     ]);
+}
+
+#[test]
+fn content_that_cannot_be_a_disk_is_refused_even_when_packed() {
+    let files = Files::new();
+    files.write(
+        "pointer.qcow2",
+        b"version https://git-lfs.github.com/spec/v1\noid sha256:abab\nsize 1048576\n",
+    );
+    files.write("page", b"<html><body>Not found</body></html>");
+    assert_refused(&[
+        (files.make("SHA512SUMS", "sha512sum disk.raw"), "the file is text, not a disk"),
+        (files.path("pointer.qcow2"), "it starts with \"version https://git-lfs.github.com/spec/v1\""),
+        (files.make("sectors", "seq 1000000 | head -c 1M"), "the file is text, not a disk"),
+        (files.write("short", &[1; 511]), "it has 511 bytes, which is less than a sector"),
+        (files.make("sums.gz", "gzip <SHA512SUMS"), "the file is text, not a disk"),
+        (files.make("page.xz", "xz <page"), "a web page"),
+        (files.make("empty.zst", "zstd </dev/null"), "the file is empty"),
+    ]);
+}
+
+#[test]
+fn unrecognized_raw_content_gets_a_warning() {
+    let (cluster, files) = (Cluster::up(1), Files::new());
+    let add = |name: &str| cluster.ok(&format!("os add {name} {}", files.path(name)));
+    files.shell("truncate -s 4M blank ext2 && mkfs.ext2 -qF ext2 && zstd -q blank -o packed");
+    let boot = patched(vec![0; MIB], &[(510, b"\x55\xaa")]);
+    files.write("boot", &boot);
+    files.write("odd", &boot[..1000]);
+    for name in ["blank", "packed"] {
+        add(name).says(&[
+            &format!("warning: image {name}: "),
+            "neither a partition table nor a known file system",
+        ]);
+    }
+    add("odd").says(&["warning: image odd: its 1000 bytes are not a whole number of sectors"]);
+    add("ext2").does_not_say("warning");
+    add("boot").does_not_say("warning");
+}
+
+#[test]
+fn qcow2_may_end_within_its_last_compressed_sector() {
+    let (cluster, files) = (Cluster::up(1), Files::new());
+    files.shell("qemu-img create -f qcow2 image 1M && qemu-io -c 'write -c -P 7 0 64k' image");
+    assert_ne!(fs::metadata(files.path("image")).unwrap().len() % 512, 0, "QEMU does not pad the file");
+    cluster
+        .gnt(&format!("os add cut {}", files.make("cut", "head -c -1 image")))
+        .exits(1)
+        .says(&["truncated"]);
+    cluster.ok(&format!("os add whole {}", files.path("image")));
+    cluster.ok("instance add -t file -n node1 -s 1M -o whole --no-start web1");
+    assert!(fs::read(first_disk(&cluster, 1, "web1")).unwrap() == patched(vec![0; MIB], &[(0, &[7; 65536])]));
 }
 
 #[test]

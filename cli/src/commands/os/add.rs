@@ -1,14 +1,14 @@
 //! `gnt-os add`: uploads a file, and submits the operation that makes it an image.
 
 use muster_client::{Master, answer};
-use muster_core::{names::OsName, os_image::Sha256Hex};
+use muster_core::names::OsName;
 use muster_proto::v1::{self, upload_image_request::Part};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{meter, source::Source};
+use super::{digests::Expected, meter, source::Source};
 use crate::{
-    args::{ConnectionFlags, OperationFlags},
+    args::{ConnectionFlags, ImageChecks, OperationFlags},
     commands::operation,
     exit::Failure,
     output::{denial, note, print, print_json, progress::Detail},
@@ -20,12 +20,16 @@ pub(super) async fn run(
     connection: &ConnectionFlags,
     name: &OsName,
     source: Source,
-    sha256: Option<Sha256Hex>,
+    checks: ImageChecks,
     flags: &OperationFlags,
 ) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
     answer(master.images().check_image_name(v1::CheckImageNameRequest { name: name.to_string() })).await?;
-    let v1::UploadImageResponse { node, upload, content } = upload(&master, name, source, sha256).await?;
+    let v1::UploadImageResponse { node, upload, content, warnings } =
+        upload(&master, name, source, checks).await?;
+    for warning in warnings {
+        note(&format!("warning: image {name}: {warning}"));
+    }
     let staged = v1::DiscardUploadRequest { node: node.clone(), upload: upload.clone() };
     let add = v1::operation::Operation::OsAdd(v1::OsAdd { name: name.to_string(), node, upload, content });
     let id = match operation::submit(&master, v1::Operation { operation: Some(add) }, flags).await {
@@ -67,17 +71,21 @@ async fn upload(
     master: &Master,
     name: &OsName,
     source: Source,
-    sha256: Option<Sha256Hex>,
+    checks: ImageChecks,
 ) -> Result<v1::UploadImageResponse, Failure> {
     let context = format!("cannot add image {name} from {}", source.shown());
     let (parts, stream) = mpsc::channel(CHUNKS_WAITING_MAX);
-    let sha256 = sha256.map(|digest| digest.to_string()).unwrap_or_default();
-    let start = Part::Start(v1::UploadImageStart { name: name.to_string(), sha256 });
+    let bytes_max = checks.max_size.map_or(0, |mib| mib.saturating_mul(1 << 20));
+    let expected = Expected::resolve(checks, &source).await;
+    let Expected { sha256, sha512 } =
+        expected.map_err(|why| Failure::Refused(format!("{context}: {why}")))?;
+    let sha256 = sha256.map(|digest| digest.hex().to_owned()).unwrap_or_default();
+    let start = Part::Start(v1::UploadImageStart { name: name.to_string(), sha256, bytes_max });
     parts.try_send(v1::UploadImageRequest { part: Some(start) }).expect("the channel is empty and open");
     let (report, mut reported) = oneshot::channel();
     // A plain thread, because the runtime would wait for a blocked read at exit. Its result is reported before `parts`
     // is dropped, so it is there when the master responds to an upload without an end.
-    let reader = std::thread::Builder::new().spawn(move || drop(report.send(source.send(&parts))));
+    let reader = std::thread::Builder::new().spawn(move || drop(report.send(source.send(&parts, sha512))));
     reader.map_err(|error| Failure::Refused(format!("{context}: {error}")))?;
     let response = master.images().upload_image(ReceiverStream::new(stream)).await;
     meter::erase();

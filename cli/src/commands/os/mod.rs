@@ -1,6 +1,7 @@
 //! Implementation of `gnt-os`.
 
 mod add;
+mod digests;
 mod download;
 mod meter;
 mod source;
@@ -20,8 +21,8 @@ use crate::{
 pub(super) async fn run(connection: &ConnectionFlags, verb: OsVerb) -> Result<(), Failure> {
     match verb {
         OsVerb::Query(query) => show::oses(connection, query).await,
-        OsVerb::Add { name, source, sha256, operation } => {
-            add::run(connection, &name, Source(source), sha256, &operation).await
+        OsVerb::Add { name, source, checks, operation } => {
+            add::run(connection, &name, Source(source), checks, &operation).await
         }
         OsVerb::Remove { .. } | OsVerb::Modify { .. } => {
             operation::carry_out(connection, asked(verb)?.expect("these verbs are operations")).await

@@ -8,7 +8,10 @@ use muster_proto::{
 use tokio::time::timeout;
 use tonic::{Code, Streaming};
 
-use super::{STEP_LIMIT, timed_out, upload::ImageSink};
+use super::{
+    STEP_LIMIT, timed_out,
+    upload::{ImageSink, UploadChecks},
+};
 use crate::nodes::{
     client::NodeClient,
     error::CallError,
@@ -52,7 +55,7 @@ pub(crate) async fn copy_image_file(
     let mut source = from.image_service().await.map_err(CopyFailure::Source)?;
     let sending = from.image_response(STEP_LIMIT, source.send_image(from.image_request(job, image)));
     let mut chunks = sending.await.map_err(CopyFailure::Source)?;
-    let sink = ImageSink::open(to, job, Target::Image(image.clone().into()), String::new());
+    let sink = ImageSink::open(to, job, Target::Image(image.clone().into()), UploadChecks::default());
     let mut sink = sink.await.map_err(CopyFailure::Target)?;
     let (total, mut done, mut pace) = (image.content.file_bytes, 0_u64, ReportPace::default());
     loop {

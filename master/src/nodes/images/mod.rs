@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 pub(crate) use self::{
     copy::{CopyFailure, copy_image_file},
-    upload::ImageSink,
+    upload::{ImageSink, UploadChecks},
 };
 use super::{
     client::{Attempts, NodeClient},

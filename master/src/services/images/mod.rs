@@ -23,7 +23,7 @@ use crate::{
     leader::{cluster_handle::ClusterHandle, images::storing_nodes},
     nodes::{
         CallError, NodeClient,
-        images::{FEATURE, ImageSink},
+        images::{FEATURE, ImageSink, UploadChecks},
     },
 };
 
@@ -114,9 +114,10 @@ impl ImageService for Images {
         }
         let (client, upload) = (receiver(&self.0, &start.name).await?, Uuid::new_v4().to_string());
         let failed = node_failed(&client);
-        let sink = ImageSink::open(&client, 0, Target::UploadUuid(upload.clone()), start.sha256);
+        let checks = UploadChecks { sha256: start.sha256, bytes_max: start.bytes_max };
+        let sink = ImageSink::open(&client, 0, Target::UploadUuid(upload.clone()), checks);
         let mut sink = sink.await.map_err(&failed)?;
-        let content = loop {
+        let (content, warnings) = loop {
             match next_part(&mut parts).await {
                 Ok(Some(Part::Chunk(chunk))) => sink.write(chunk).await.map_err(&failed)?,
                 Ok(Some(Part::End(end))) => break sink.finish(end.file_bytes).await.map_err(&failed)?,
@@ -129,7 +130,7 @@ impl ImageService for Images {
             }
         };
         let (node, content) = (client.name().to_string(), Some(content.into()));
-        Ok(Response::new(v1::UploadImageResponse { node, upload, content }))
+        Ok(Response::new(v1::UploadImageResponse { node, upload, content, warnings }))
     }
 
     async fn discard_upload(
