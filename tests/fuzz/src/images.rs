@@ -51,5 +51,12 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     // One partition of three sectors, and the boot signature.
     (raw[450], raw[454], raw[458], raw[510], raw[511]) = (0x83, 1, 3, 0x55, 0xaa);
     let foreign = [&b"\xfd7zXZ\0"[..], b"KDMV", b"<!DOCTYPE html>"].map(<[u8]>::to_vec);
-    [raw, qcow2(0, 2048), qcow2(0, 1 << 62 | 2048), qcow2(1 << 4, 2048)].into_iter().chain(foreign).collect()
+    // A compressed cluster that ends with the file: a stored deflate block, or a zstd frame.
+    let unpadded = |features, data: &[u8]| [&qcow2(features, 1 << 62 | 2048)[..2048], data].concat();
+    let (deflate, zstd) =
+        (unpadded(0, b"\x01\x01\0\xfe\xffa"), unpadded(1 << 3, b"\x28\xb5\x2f\xfd\x20\x09\x4b\0\0a"));
+    [raw, deflate, zstd, qcow2(0, 2048), qcow2(0, 1 << 62 | 2048), qcow2(1 << 4, 2048)]
+        .into_iter()
+        .chain(foreign)
+        .collect()
 }

@@ -15,6 +15,8 @@ mod ganeti_exports;
 mod group;
 mod guest_input;
 mod hosts;
+mod image_archives;
+mod image_formats;
 mod images;
 mod journal;
 mod journal_file;
@@ -31,6 +33,7 @@ mod requests;
 mod scripts;
 mod storage;
 mod submit;
+mod sums;
 mod upgrade;
 mod user_input;
 mod web_users;
@@ -56,7 +59,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 26] = [
+pub const TARGETS: [Target; 29] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "ganeti", read: ganeti::read, seeds: ganeti::seeds },
@@ -67,6 +70,8 @@ pub const TARGETS: [Target; 26] = [
     Target { name: "group", read: group::read, seeds: group::seeds },
     Target { name: "guest-input", read: guest_input::read, seeds: guest_input::seeds },
     Target { name: "hosts", read: hosts::read, seeds: hosts::seeds },
+    Target { name: "image-archives", read: image_archives::read, seeds: image_archives::seeds },
+    Target { name: "image-formats", read: image_formats::read, seeds: image_formats::seeds },
     Target { name: "images", read: images::read, seeds: images::seeds },
     Target { name: "journal", read: journal::read, seeds: journal::seeds },
     Target { name: "journal-file", read: journal_file::read, seeds: journal_file::seeds },
@@ -80,6 +85,7 @@ pub const TARGETS: [Target; 26] = [
     Target { name: "requests", read: requests::read, seeds: requests::seeds },
     Target { name: "scripts", read: scripts::read, seeds: scripts::seeds },
     Target { name: "submit", read: submit::read, seeds: submit::seeds },
+    Target { name: "sums", read: sums::read, seeds: sums::seeds },
     Target { name: "upgrade", read: upgrade::read, seeds: upgrade::seeds },
     Target { name: "user-input", read: user_input::read, seeds: user_input::seeds },
     Target { name: "web-users", read: web_users::read, seeds: web_users::seeds },
