@@ -15,7 +15,7 @@ use super::{
 use crate::{
     cancel::Cancel,
     image::{ImageWriter, Target, bytes_u64, read_data},
-    progress::{CopyProgress, Progress, ProgressFn},
+    progress::{CopyProgress, ProgressFn},
     storage::DiskStores,
 };
 
@@ -54,9 +54,7 @@ pub(crate) fn install(
                 fallocate(&raw, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, offset, bytes)
                     .unwrap_or(());
             };
-            let second_half =
-                |it: Progress| tell(Progress { percent: it.percent.map(|it| 50 + it / 2), ..it });
-            copy(&raw, needed, begin()?, free, &second_half, cancel)
+            copy(&raw, needed, begin()?, free, tell, cancel)
         }
     }
 }

@@ -94,8 +94,7 @@ impl<'a> QemuImg<'a> {
         invocation.arguments.push(target.name);
         invocation.file_bytes_max = target.bytes_max;
         let report = |output: &str| {
-            // The copy to the disk is the other half.
-            let percent = last_percent(output).map(|percent| percent / 2);
+            let percent = last_percent(output);
             tell(Progress { text: "converting the image".to_owned(), percent, copy: None });
         };
         let (status, output) = self.runner.run(invocation, &report)?;

@@ -183,3 +183,27 @@ fn an_image_must_fit_the_first_disk() {
     let error = bench.create().unwrap_err();
     assert!(error.contains("no disk"), "{error}");
 }
+
+#[test]
+fn the_percentage_of_an_installation_matches_its_amount() {
+    let bench = Bench::new();
+    bench.write("os1/os.toml", "image = 'disk.qcow2'");
+    bench.write("os1/disk.raw", vec![7; 2 << 20]);
+    let convert = std::process::Command::new("qemu-img")
+        .args(["convert", "-O", "qcow2", "disk.raw", "disk.qcow2"])
+        .current_dir(bench.path("os/os1"))
+        .status();
+    assert!(convert.unwrap().success());
+    let copies = std::sync::Mutex::new(Vec::new());
+    let record = |it: crate::progress::Progress| copies.lock().unwrap().extend(it.percent.zip(it.copy));
+    let _context = bench.runtime.enter();
+    bench
+        .oses
+        .create(&bench.guest, &bench.context, false, &bench.disks, &record, &Cancel::default())
+        .unwrap();
+    let (percent, copy) = copies.into_inner().unwrap()[0];
+    assert!(
+        percent < 100 && u64::from(percent) == copy.done_bytes * 100 / copy.total_bytes,
+        "{percent}, {copy:?}"
+    );
+}

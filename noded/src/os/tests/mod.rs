@@ -22,7 +22,7 @@ struct Bench {
     disks: DiskStores,
     guest: GuestSpec,
     context: OsContext,
-    _runtime: Runtime,
+    runtime: Runtime,
 }
 
 impl Bench {
@@ -41,7 +41,7 @@ impl Bench {
         let oses =
             runtime.block_on(async { Oses::open(&config, folder.path().join("work"), sandbox) }).unwrap();
         let (guest, context) = (samples::guest("os1"), OsContext::default());
-        Bench { folder, oses, disks, guest, context, _runtime: runtime }
+        Bench { folder, oses, disks, guest, context, runtime }
     }
 
     fn path(&self, name: &str) -> PathBuf {
