@@ -1,9 +1,15 @@
-//! Tests of the image parsers, on files that `qemu-img` writes.
+//! Tests of the image parsers, on files that `qemu-img` writes, and of the sandbox.
 
-use std::{fs, process::Command};
+use std::{fs, process::Command, time::Duration};
 
-use super::{Origin, Refusal, check_tables, identify};
-use crate::image::bytes_u64;
+use muster_host::{Config, Daemon, OpenFiles};
+use uuid::Uuid;
+
+use super::{
+    ImageFileError, Origin, Refusal, Sandbox, check_tables, identify,
+    sandbox::{Invocation, Runner, Tool},
+};
+use crate::{cancel::Cancel, guest_users::GuestUsers, image::bytes_u64};
 
 /// Returns a qcow2 image with some data, converted with these options.
 fn qcow2(options: &str) -> Vec<u8> {
@@ -97,5 +103,32 @@ fn raw_content_is_checked_strictly_only_for_uploads() {
         let text = refusal(Origin::Upload).unwrap_or_default();
         assert!(text.contains(expected) && text.is_empty() == expected.is_empty(), "{expected}: {text}");
         assert_eq!(refusal(Origin::Definition), None);
+    }
+}
+
+#[test]
+fn a_filter_runs_unprivileged_and_ends_at_its_deadline() {
+    const SHELL: Tool = Tool { name: "sh", package: "dash", needed_by: "tests" };
+    let (folder, runtime) = (tempfile::tempdir().unwrap(), tokio::runtime::Runtime::new().unwrap());
+    let (file, directory) = (folder.path().join("noded.toml"), folder.path().join("storage"));
+    fs::write(&file, format!("name = 'node1'\nstorage_dir = '{}'", directory.display())).unwrap();
+    let users = GuestUsers::open(&Config::load(Daemon::Node, Some(&file)).unwrap()).unwrap();
+    let (sandbox, cancel, _entered) = (Sandbox { users, directory }, Cancel::default(), runtime.enter());
+    let filter = |line: &str, time| {
+        let (arguments, mut output) = (vec!["-c".to_owned(), line.to_owned()], Vec::new());
+        let invocation =
+            Invocation { tool: &SHELL, arguments, files: OpenFiles::default(), file_bytes_max: 0 };
+        let runner = Runner::new(&sandbox, Uuid::nil(), time, &cancel);
+        let ran = runner.filter(invocation, &fs::File::open(&file).unwrap(), |piece| {
+            output = piece.to_vec();
+            Ok(())
+        });
+        ran.map(|_| String::from_utf8(output).unwrap())
+    };
+    let uid: u32 = filter("id -u", Duration::from_secs(600)).unwrap().trim().parse().unwrap();
+    assert_eq!(uid != rustix::process::geteuid().as_raw(), sandbox.users.are_others());
+    for line in ["exec sleep 3600", "exec sleep 3600 >&-", "exec cat /dev/zero"] {
+        let ended = filter(line, Duration::from_secs(1));
+        assert!(matches!(ended, Err(ImageFileError::TimedOut(1))), "{line}: {ended:?}");
     }
 }
