@@ -4,12 +4,16 @@ use std::{
     fs,
     io::{BufRead, BufReader, Write},
     os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
     process::Stdio,
 };
 
 use rustix::process::{Signal, kill_process};
 
-use super::lab::{self, booted, in_guest, slowly};
+use super::{
+    lab::{self, booted, in_guest, slowly},
+    vendor_forms,
+};
 use crate::{
     cluster::{Cluster, wait_for},
     guests,
@@ -17,12 +21,13 @@ use crate::{
 
 const USER_DATA: &str = "#cloud-config\nruncmd:\n  - echo ran >>/var/tmp/first-boot\n";
 
-/// Adds the image and creates web1 from it, with the commands of the tutorial.
-fn create(options: impl FnOnce(&Cluster) -> String) -> Option<Cluster> {
+/// Adds the image and creates web1 from it, with the commands of the tutorial. `pack` gets the qcow2 file and a
+/// directory, and returns the file to add.
+fn create(pack: fn(&Path, &Path) -> PathBuf, options: impl FnOnce(&Cluster) -> String) -> Option<Cluster> {
     let image = lab::guest_files()?.join("debian.qcow2");
     let cluster = lab::cluster(2, None, &[]);
     let (key, options) = (cluster.dir().join("id_ed25519.pub"), options(&cluster));
-    slowly(&cluster, &format!("os add debian13 {}", image.display()));
+    slowly(&cluster, &format!("os add debian13 {}", pack(&image, cluster.dir()).display()));
     let add = "instance add -t mirror -n node1:node2 -s 20G -m 2G -o debian13 --net 0:network=lan,ip=pool";
     slowly(&cluster, &format!("{add} --ssh-key {} {options} web1", key.display())).does_not_say("warning");
     booted(&cluster, 1, "web1");
@@ -34,7 +39,7 @@ mod long {
 
     #[test]
     fn a_guest_has_its_name_address_and_disk_and_keeps_ssh_open_through_a_migration() {
-        let Some(cluster) = create(|_| String::new()) else { return };
+        let Some(cluster) = create(|image, _| image.to_owned(), |_| String::new()) else { return };
         let ask = |line| in_guest(&cluster, "web1", line);
         assert_eq!(ask("hostname"), "web1");
         assert!(ask("ip -4 -oneline address show eth0").contains(" 192.0.2.2/24 "));
@@ -87,12 +92,12 @@ mod long {
     }
 
     #[test]
-    fn the_same_image_boots_with_uefi_and_is_the_same_machine_after_a_failover() {
+    fn the_same_image_boots_from_an_archive_with_uefi_and_is_the_same_machine_after_a_failover() {
         let options = |cluster: &Cluster| {
             fs::write(cluster.dir().join("user-data"), USER_DATA).unwrap();
             format!("-H firmware=uefi --user-data {}/user-data", cluster.dir().display())
         };
-        let Some(cluster) = create(options) else { return };
+        let Some(cluster) = create(vendor_forms::archive, options) else { return };
         let ask = |line| in_guest(&cluster, "web1", line);
         ask(r"sudo efibootmgr -c -d /dev/vda -p 15 -L Survivor -l '\EFI\BOOT\BOOTX64.EFI' && sync");
         cluster.ok("instance modify --net 0:modify,ip=192.0.2.50 -B on_failure=none web1");

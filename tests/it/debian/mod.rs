@@ -6,3 +6,4 @@ mod cloud_image;
 mod debootstrap;
 mod iso;
 mod lab;
+mod vendor_forms;
