@@ -160,6 +160,8 @@ mod labs {
             });
         cluster.ok(&format!("storage add ceph rbd {params}"));
         writer(&cluster, 3, "-t rbd -n node3 -s 16M -H accel=tcg -B on_failure=recover");
+        // A record is smaller than a page. If the old guest had to read that page first, the read would fail instead of a write.
+        in_guest(&cluster, "dd if=/dev/vda of=/dev/null bs=1M count=4");
         cluster.ok("node modify --drained yes node2");
         let (old, image, acknowledged) =
             (pid(&cluster, 3, "web1"), image(&cluster), keeps_writing(&cluster, 3));
