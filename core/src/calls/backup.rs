@@ -78,9 +78,9 @@ impl BackupCall {
         };
         let description = match self {
             BackupCall::Snapshot { instance, .. } => {
-                disks("snapshot", instance).affects(*instance, GuestEffect::Change)
+                disks("snapshot", instance).affects(*instance, GuestEffect::Change).copying(true)
             }
-            BackupCall::Restore { instance, .. } => disks("restore", instance),
+            BackupCall::Restore { instance, .. } => disks("restore", instance).copying(true),
             BackupCall::Discard { instance, .. } => {
                 Description::new(format!("remove the new volumes of {instance}")).about(*instance)
             }
@@ -91,7 +91,7 @@ impl BackupCall {
             BackupCall::Stage { directory, name, .. } => generations("prepare", directory, from_ref(name)),
             BackupCall::Publish { directory, name, .. } => generations("publish", directory, from_ref(name)),
             BackupCall::Prune { directory, names } => generations("prune", directory, names).destructive(),
-            BackupCall::Verify { directory, names } => generations("verify", directory, names),
+            BackupCall::Verify { directory, names } => generations("verify", directory, names).copying(true),
         };
         description.using(self.copies().iter().flat_map(|it| [&it.from, &it.to]))
     }

@@ -57,6 +57,8 @@ pub struct Description<'a> {
     pub spec: Option<&'a GuestSpec>,
     /// Whether, as a cleanup, it deletes or overwrites a volume or a backup.
     pub destroys_data: bool,
+    /// Whether its duration depends on the size of a disk. A cancel then interrupts it, instead of waiting for it.
+    pub is_copy: bool,
     /// Whether it reports progress only while it waits, and then says for what.
     pub explains_waits: bool,
     /// Whether it leaves a running guest paused until a later call that `resumes`.
@@ -100,6 +102,10 @@ impl<'a> Description<'a> {
             self.feature = Some(Feature { protocol, name: name.into() });
         }
         self
+    }
+
+    pub(super) fn copying(self, is_copy: bool) -> Self {
+        Description { is_copy, ..self }
     }
 
     pub(super) fn destructive(self) -> Self {

@@ -165,7 +165,10 @@ impl MirrorCall {
                     Sync::Same | Sync::Unproven => format!("start the mirror to {peer} of {name}"),
                     Sync::Full => format!("copy the disks of {name} to {peer} and mirror them"),
                 };
-                Description::new(text).affects(*instance, GuestEffect::Change).destructive()
+                Description::new(text)
+                    .affects(*instance, GuestEffect::Change)
+                    .destructive()
+                    .copying(*sync == Sync::Full)
             }
             MirrorCall::Revoke { copies, peer } => {
                 Description::new(format!("revoke {peer}'s access to the replicas"))

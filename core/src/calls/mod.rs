@@ -310,6 +310,16 @@ impl Call {
         matches!(self, Call::Node(_, call) if call.describe().destroys_data)
     }
 
+    /// See [`Description::is_copy`].
+    pub fn is_copy(&self) -> bool {
+        match self {
+            Call::Node(_, call) => call.describe().is_copy,
+            Call::Master(call) => {
+                matches!(call, MasterCall::CopyImage { .. } | MasterCall::ImageFetch { .. })
+            }
+        }
+    }
+
     /// Whether it reports progress only while it waits, and then says for what.
     pub fn explains_waits(&self) -> bool {
         match self {

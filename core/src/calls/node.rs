@@ -193,7 +193,10 @@ impl NodeCall {
         let description = match self {
             NodeCall::DiskCreate { disk, size_mib, pool, info } => {
                 let volume = VolumeRef { pool: pool.clone(), name: *disk, info: info.clone() };
-                Description::new(format!("create disk {disk} ({})", size(*size_mib))).about_volumes([&volume])
+                // A thick volume is zeroed.
+                Description::new(format!("create disk {disk} ({})", size(*size_mib)))
+                    .about_volumes([&volume])
+                    .copying(info.is_some())
             }
             NodeCall::DiskRemove { disk } => {
                 Description::new(format!("remove disk {}", disk.name)).about_volumes([disk]).destructive()
@@ -242,6 +245,7 @@ impl NodeCall {
             NodeCall::OsCreate { guest, reinstall, context } => {
                 let verb = if *reinstall { "reinstall" } else { "install" };
                 describe_os(format!("{verb} {} on {}", guest.os, guest.name), guest, context)
+                    .copying(context.image.is_some() && !reinstall)
             }
             NodeCall::OsRename { guest, old_name, context } => {
                 describe_os(format!("rename {old_name} to {} on its disks", guest.name), guest, context)
@@ -259,13 +263,13 @@ impl NodeCall {
                 Description::new(format!("prepare export {export}")).about(*export)
             }
             NodeCall::ExportPublish { export, .. } => {
-                Description::new(format!("publish export {export}")).about(*export)
+                Description::new(format!("publish export {export}")).about(*export).copying(true)
             }
             NodeCall::ExportRemove { export } => {
                 Description::new(format!("remove export {export}")).about(*export).destructive()
             }
             NodeCall::ExportCheck { export } => {
-                Description::new(format!("check export {export}")).about(*export)
+                Description::new(format!("check export {export}")).about(*export).copying(true)
             }
             NodeCall::DisksSnapshot { instance, name, .. } => {
                 Description::new(format!("snapshot the disks of {name}"))

@@ -91,10 +91,12 @@ impl VolumeCall {
             VolumeCall::Fence { node, volumes } => {
                 on(volumes, &format!("blocklist the storage clients of {node}"))
             }
-            VolumeCall::MoveStart(it) => it.describe(
-                format!("copy the disks of {} to their new volumes", it.instance),
-                GuestEffect::Copy,
-            ),
+            VolumeCall::MoveStart(it) => it
+                .describe(
+                    format!("copy the disks of {} to their new volumes", it.instance),
+                    GuestEffect::Copy,
+                )
+                .copying(true),
             VolumeCall::MoveCommit(it) => {
                 it.describe(format!("resume {} with its new volumes", it.instance), GuestEffect::Change)
             }

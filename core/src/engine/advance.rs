@@ -139,6 +139,8 @@ impl Engine {
             self.end_hooks(id, HookPhase::Pre, self.hook_nodes(id, HookPhase::Pre));
         } else if is_placing {
             self.stop_placing(id, now);
+        } else if self.jobs[&id].interrupts_copy() {
+            self.stop_call(id);
         }
     }
 

@@ -157,6 +157,8 @@ impl Engine {
                 );
                 let job = self.job_mut(id);
                 job.log(now.wall_ms, Level::Error, LogEntry::Text(text));
+                // A canceled copy whose end nobody confirms is in the same state as a killed one.
+                job.killed = true;
                 // The answer may still come: it is awaited as before.
                 job.enter(Stage::Blocked { index });
                 self.blocked.insert(id);
@@ -227,6 +229,16 @@ impl super::Job {
             }
             call => call.and_then(Call::node) == Some(node),
         }
+    }
+
+    /// Whether it is canceled during a copy, which is then stopped like the step of a killed job.
+    pub(super) fn interrupts_copy(&self) -> bool {
+        let JobPhase::Working { prepared, stage: Stage::Step { index, .. } } = &self.phase else {
+            return false;
+        };
+        self.canceling
+            && !prepared.plan.is_past_final(*index)
+            && self.present_call().is_some_and(Call::is_copy)
     }
 
     /// Whether a kill has told the present call to end. The undo of a killed job is no such, unless it was killed too.

@@ -131,7 +131,7 @@ impl Engine {
             self.cancel_if_against_master(id, now);
         }
         let job = self.job_mut(id);
-        let too_often = job.interrupted_too_often();
+        let (too_often, interrupts_copy) = (job.interrupted_too_often(), job.interrupts_copy());
         let (prepared, stage) = job.work();
         match stage {
             Stage::Placing(_) => self.resume_placing(id, now),
@@ -147,7 +147,9 @@ impl Engine {
                 self.resume_hooks(id, HookPhase::Post, now);
             }
             // It may be going on still: it ends before anything else is done, also where there is nothing to undo.
-            Stage::Step { index, .. } if too_often && !prepared.plan.is_past_final(*index) => {
+            Stage::Step { index, .. }
+                if (too_often || interrupts_copy) && !prepared.plan.is_past_final(*index) =>
+            {
                 self.await_stop(id, now);
             }
             Stage::Step { .. } | Stage::Cleanup { .. } | Stage::Undo { .. } => self.execute(id, now),

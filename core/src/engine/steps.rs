@@ -100,7 +100,7 @@ impl Engine {
 
     fn step_answered(&mut self, id: u64, index: usize, answer: CallAnswer, now: Now) {
         let job = &self.jobs[&id];
-        if job.killed {
+        if job.killed || job.interrupts_copy() {
             if let Some(call) = job.present_call().filter(|_| !matches!(answer, CallAnswer::Done(_))) {
                 self.copy_failed(&call.clone());
             }

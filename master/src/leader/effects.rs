@@ -329,7 +329,7 @@ async fn stop_call(handle: ClusterHandle, own_calls: Arc<OwnCalls>, id: CallId, 
                 } else if let MasterCall::Fence { .. } = own {
                     end_on(&handle, [handle.nodes.local().name()], id.job, &[]).await?;
                 }
-                Ok(CallAnswer::Failed("terminated because its job was killed".to_owned()))
+                Ok(CallAnswer::Failed("terminated because its job was canceled".to_owned()))
             }
         }
     };
