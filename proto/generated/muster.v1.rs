@@ -9822,6 +9822,9 @@ pub struct SubmitRequest {
     /// The caller will wait for the job's end: refused where that job would wait for the one whose script asks.
     #[prost(bool, tag = "8")]
     pub will_wait: bool,
+    /// Limits the disk copies of this job and of its children, in MiB/s. The cluster's limit applies if it is lower, or with 0.
+    #[prost(uint32, tag = "9")]
+    pub copy_bandwidth: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Dependency {
@@ -10061,6 +10064,9 @@ pub struct DefaultsChange {
     /// Replaces the SSH keys that every cloud-init seed gets.
     #[prost(message, optional, tag = "6")]
     pub ssh_keys: ::core::option::Option<TextList>,
+    /// The limit of each disk copy and resync, in MiB/s; 0 for none.
+    #[prost(uint32, optional, tag = "7")]
+    pub copy_bandwidth: ::core::option::Option<u32>,
 }
 /// A list that replaces another one. Unset leaves that unchanged.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14098,6 +14104,9 @@ pub struct ExecuteRequest {
     /// The added pools that it uses.
     #[prost(message, repeated, tag = "5")]
     pub pools: ::prost::alloc::vec::Vec<StoragePool>,
+    /// The limit of the copies that it starts, in MiB/s; 0 for none.
+    #[prost(uint32, tag = "6")]
+    pub copy_bandwidth: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeCall {
@@ -17693,6 +17702,9 @@ pub struct ClusterInfo {
     /// The role of this call: reader, operator or admin. Behind a gateway it is the lower of the user's and the gateway's.
     #[prost(string, tag = "93")]
     pub caller_role: ::prost::alloc::string::String,
+    /// The limit of each disk copy and resync, in MiB/s; 0 for none.
+    #[prost(uint32, tag = "94")]
+    pub copy_bandwidth: u32,
 }
 /// The progress of gnt-cluster roll.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -40,6 +40,16 @@ pub(super) fn age(text: &str) -> Result<Age, String> {
     })
 }
 
+/// Parses MiB per second, such as `50`, `50M`, `50MiB/s` or `1G`. `none` is zero.
+pub(super) fn bandwidth(text: &str) -> Result<u32, String> {
+    if is_none(text) || text == "0" {
+        return Ok(0);
+    }
+    let mib =
+        super::values::size(text.strip_suffix("/s").unwrap_or(text)).ok().and_then(|it| it.try_into().ok());
+    mib.ok_or_else(|| "it must be a whole number of MiB per second, for example 50 or 1G, or none".to_owned())
+}
+
 /// Parses a duration above zero: `90s`, `10m`, `1h 30m`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     parse_ms(text).map(Duration::from_millis).map_err(|error| error.to_string())

@@ -68,6 +68,9 @@ pub(crate) struct OperationFlags {
     /// Priority among waiting jobs: low, normal, high, or a number from -20 (first) to 19 (last)
     #[arg(long, value_name = "PRIORITY", value_parser = values::priority, allow_hyphen_values = true)]
     pub(crate) priority: Option<Priority>,
+    /// Limit the job's disk copies to RATE, in MiB/s; the cluster's --copy-bandwidth applies if it is lower
+    #[arg(long, value_name = "RATE", value_parser = super::amounts::bandwidth, allow_hyphen_values = true)]
+    pub(crate) bwlimit: Option<u32>,
     /// Report every step and script
     #[arg(short, long)]
     pub(crate) verbose: bool,

@@ -159,6 +159,9 @@ pub(crate) struct DefaultsFlags {
     /// Must be hail, the built-in allocator, which is always the default
     #[arg(short = 'I', long, value_name = "NAME", value_parser = default_allocator)]
     pub(crate) default_iallocator: Option<String>,
+    /// Limit of each disk copy and resync, in MiB/s
+    #[arg(long, value_name = "RATE|none", value_parser = super::amounts::bandwidth, allow_hyphen_values = true)]
+    pub(crate) copy_bandwidth: Option<u32>,
     #[command(flatten)]
     pub(crate) keys: DefaultKeyFlags,
     #[command(flatten)]
@@ -174,7 +177,8 @@ fn default_allocator(text: &str) -> Result<String, String> {
 
 impl DefaultsFlags {
     /// The IDs of the flags, without those of the policy.
-    pub(super) const IDS: [&str; 10] = [
+    pub(super) const IDS: [&str; 11] = [
+        "copy_bandwidth",
         "hv",
         "be",
         "nic_parameters",

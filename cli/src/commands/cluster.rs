@@ -222,6 +222,7 @@ fn defaults_change(flags: &DefaultsFlags, short: &GuestParameters) -> Result<Def
         disk: with_shorthand(&merged(&flags.disk_parameters)?, "--vg-name", vg)?,
         ipolicy: flags.policy_change()?,
         ssh_keys: cloud_init::default_keys(&flags.keys)?,
+        copy_bandwidth: flags.copy_bandwidth,
     })
 }
 

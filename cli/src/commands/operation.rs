@@ -304,6 +304,7 @@ pub(super) fn request(operation: Operation, flags: &OperationFlags) -> Result<Su
         priority: flags.priority.map_or(0, |priority| i32::from(priority.value())),
         parent_job: parent_job()?.unwrap_or_default(),
         will_wait: !flags.submit,
+        copy_bandwidth: flags.bwlimit.unwrap_or(0),
         ..SubmitRequest::default()
     })
 }

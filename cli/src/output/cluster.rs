@@ -65,6 +65,7 @@ pub(crate) fn cluster_json(cluster: &ClusterInfo) -> Json {
         "accel": cluster.accel,
         "nic": cluster.nic,
         "fence_command": cluster.fence_command,
+        "copy_bandwidth": cluster.copy_bandwidth,
         "resume_limit": seconds(cluster.resume_limit_ms),
         "master_netdev": cluster.master_netdev,
         "master_ip": cluster.master_ip,
@@ -132,6 +133,13 @@ pub(crate) fn cluster_text(cluster: &ClusterInfo) -> String {
             match cluster.resume_limit_ms {
                 0 => "none".to_owned(),
                 ms => duration(ms),
+            },
+        ),
+        (
+            "copy_bandwidth",
+            match cluster.copy_bandwidth {
+                0 => "none".to_owned(),
+                mib => format!("{mib} MiB/s"),
             },
         ),
         ("hooks_version", policy.version.map_or_else(|| "?".to_owned(), |version| version.to_string())),

@@ -31,7 +31,7 @@ impl FollowUps {
                 previous_stage = previous_stage.end..submissions.len();
             }
             let (id, uuid, mut context) = draw();
-            context.awaits_admission = true;
+            (context.awaits_admission, context.copy_bandwidth) = (true, parent.context.copy_bandwidth);
             let earlier = previous_stage.clone().chain(after).filter_map(|index| submissions.get(index));
             let wanted =
                 |job: &Submission| Dependency { job: job.id, endings: BTreeSet::from([Ending::Success]) };

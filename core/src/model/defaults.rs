@@ -1,6 +1,6 @@
 //! The cluster's defaults for parameters, and the layers from which an instance inherits.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, num::NonZeroU32};
 
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +39,9 @@ pub struct Defaults {
     /// Added to every cloud-init seed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ssh_keys: Vec<SshKey>,
+    /// The limit of each disk copy and resync, in MiB/s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copy_bandwidth: Option<NonZeroU32>,
 }
 
 /// The defaults for the instances of one OS definition or variant.

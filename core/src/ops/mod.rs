@@ -276,6 +276,9 @@ pub struct SubmitContext {
     /// Identifies what the client asked for under its request ID. Jobs from before 0.3.0 have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_digest: Option<Uuid>,
+    /// The job's own limit for its copies, in MiB/s. The cluster's applies if it is lower.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_bandwidth: Option<std::num::NonZeroU32>,
     /// Filled in by the engine for each check, and not stored.
     #[serde(skip)]
     pub pending_addresses: PendingAddresses,

@@ -37,6 +37,8 @@ pub struct Request {
     pub parent: Option<u64>,
     /// Whoever asks will wait for the job's end.
     pub will_wait: bool,
+    /// See [`SubmitContext::copy_bandwidth`].
+    pub copy_bandwidth: Option<std::num::NonZeroU32>,
     /// An admin asks, or the master itself: there is room for some of them when the queue is full.
     pub is_by_admin: bool,
 }
@@ -57,6 +59,7 @@ impl Request {
             priority: Priority::default(),
             parent: None,
             will_wait: false,
+            copy_bandwidth: None,
             is_by_admin: true,
         }
     }
@@ -139,6 +142,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             repair,
             awaits_admission: true,
             request_digest: request.request_digest,
+            copy_bandwidth: request.copy_bandwidth,
             ..SubmitContext::default()
         };
         let context = request.findings.into_iter().fold(context, SubmitContext::admitted);

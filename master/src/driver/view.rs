@@ -154,6 +154,13 @@ impl View {
         present.or_else(|| jobs.finished.get(&id).map(|job| job.uuid))
     }
 
+    /// Returns the limit of a job's copies in MiB/s, or 0: the lower of its own and the cluster's.
+    pub fn copy_bandwidth(&self, id: u64) -> u32 {
+        let own = self.job(id).and_then(|view| view.job.submission.context.copy_bandwidth);
+        let cluster = self.cluster().and_then(|cluster| cluster.defaults.copy_bandwidth);
+        own.into_iter().chain(cluster).min().map_or(0, Into::into)
+    }
+
     /// The jobs that have something to do: nodes end the runs of all others.
     pub fn alive(&self) -> AliveJobs {
         let mut alive = AliveJobs::default();

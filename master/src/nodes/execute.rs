@@ -66,6 +66,7 @@ impl NodeClient {
             job_id: job,
             pools: self.definitions(call.describe().pools()),
             call: Some(call.clone().into()),
+            copy_bandwidth: self.inner.shared.settings.view.copy_bandwidth(job),
         };
         self.execute_tries(call, request, on_progress).await.unwrap_or_else(CallError::into_answer)
     }

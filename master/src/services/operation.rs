@@ -47,6 +47,7 @@ impl OperationService for Operations {
             priority: submit.priority,
             parent: submit.parent,
             will_wait: submit.will_wait,
+            copy_bandwidth: submit.copy_bandwidth,
             is_by_admin: peer.role().is_admin(),
         };
         match admit(&master.term, &mut request).await {

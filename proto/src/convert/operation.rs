@@ -40,6 +40,8 @@ pub struct Submit {
     pub parent: Option<u64>,
     /// The caller will wait for the job's end.
     pub will_wait: bool,
+    /// In MiB/s.
+    pub copy_bandwidth: Option<std::num::NonZeroU32>,
 }
 
 /// Reads a submission; `local` is the node whose master daemon reads it.
@@ -68,6 +70,7 @@ pub fn submit(wire: v1::SubmitRequest, local: &NodeName) -> Result<Submit, WireE
         })?,
         parent: Some(wire.parent_job).filter(|parent| *parent != 0),
         will_wait: wire.will_wait,
+        copy_bandwidth: wire.copy_bandwidth.try_into().ok(),
     })
 }
 

@@ -50,8 +50,9 @@ pub fn unsupported_image(image: &Image) -> Option<String> {
 /// that a call still matches after the master or the node was upgraded while it ran.
 pub fn repeat_key(request: &v1::ExecuteRequest) -> Vec<u8> {
     use v1::node_call::Call;
-    // The context differs after a restart of the master.
-    let mut request = v1::ExecuteRequest { context: None, pools: Vec::new(), ..request.clone() };
+    // These may differ after a restart of the master.
+    let mut request =
+        v1::ExecuteRequest { context: None, pools: Vec::new(), copy_bandwidth: 0, ..request.clone() };
     let mut call = request.call.as_mut().and_then(|call| call.call.as_mut());
     if let Some(
         Call::GuestStart(v1::GuestStart { guest, .. })

@@ -63,6 +63,7 @@ pub fn cluster_info(cluster: &Cluster) -> v1::ClusterInfo {
         allowed_paths: fields::all_texts(cluster.allowed.directories.iter().cloned()),
         ssh_keys: fields::all_texts(defaults.ssh_keys.iter().cloned()),
         fence_command: cluster.fence_command.clone(),
+        copy_bandwidth: defaults.copy_bandwidth.map_or(0, Into::into),
         resume_limit_ms: cluster.resume_limit_ms,
         master_netdev: cluster.master_address.as_ref().map(|address| address.netdev.clone()),
         master_ip: cluster.master_address.as_ref().map(|address| address.ip.to_string()),

@@ -1,6 +1,6 @@
 //! Changes of the cluster's parameter defaults and instance policy, at init and later.
 
-use std::sync::Arc;
+use std::{num::NonZeroU32, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +35,9 @@ pub struct DefaultsChange {
     /// Replaces the default SSH keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ssh_keys: Option<Vec<SshKey>>,
+    /// In MiB/s; 0 removes the limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copy_bandwidth: Option<u32>,
 }
 
 impl DefaultsChange {
@@ -79,6 +82,7 @@ impl DefaultsChange {
             os: before.os.clone(),
             ipolicy: before.ipolicy.changed(&self.ipolicy)?,
             ssh_keys: SshKey::unique(self.ssh_keys.as_ref().unwrap_or(&before.ssh_keys)),
+            copy_bandwidth: self.copy_bandwidth.map_or(before.copy_bandwidth, NonZeroU32::new),
         })
     }
 
@@ -101,7 +105,7 @@ impl DefaultsChange {
 /// Refuses defaults and allowed directories that contradict each other, or with which a guest could no longer start.
 pub(in crate::ops) fn check(before: &Cluster, after: &Cluster) -> Result<(), Refusal> {
     check_recovery(before, after)?;
-    let Defaults { hv, be, nic, disk, os, ipolicy: _, ssh_keys: _ } = &after.defaults;
+    let Defaults { hv, be, nic, disk, os, ipolicy: _, ssh_keys: _, copy_bandwidth: _ } = &after.defaults;
     let (old, roots) = (&before.defaults, &after.allowed.directories);
     let is_same = (hv, be, nic, disk, os) == (&old.hv, &old.be, &old.nic, &old.disk, &old.os);
     if is_same && roots.is_superset(&before.allowed.directories) {

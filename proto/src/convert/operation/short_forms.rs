@@ -61,8 +61,15 @@ pub(super) fn take_nic(change: &mut ParamChange<NicParams>) -> Option<String> {
 impl Field for DefaultsChange {
     type Wire = Option<v1::DefaultsChange>;
     fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
-        let v1::DefaultsChange { hv_params, be_params, nic_params, disk_params, ipolicy, ssh_keys } =
-            wire.unwrap_or_default();
+        let v1::DefaultsChange {
+            hv_params,
+            be_params,
+            nic_params,
+            disk_params,
+            ipolicy,
+            ssh_keys,
+            copy_bandwidth,
+        } = wire.unwrap_or_default();
         Ok(DefaultsChange {
             hv: Field::read("defaults.hv_params", hv_params)?,
             be: Field::read("defaults.be_params", be_params)?,
@@ -70,10 +77,11 @@ impl Field for DefaultsChange {
             disk: Field::read("defaults.disk_params", disk_params)?,
             ipolicy: Field::read("defaults.ipolicy", ipolicy)?,
             ssh_keys: read_keys("defaults.ssh_keys", ssh_keys)?,
+            copy_bandwidth,
         })
     }
     fn write(self) -> Self::Wire {
-        let DefaultsChange { hv, be, nic, disk, ipolicy, ssh_keys } = self;
+        let DefaultsChange { hv, be, nic, disk, ipolicy, ssh_keys, copy_bandwidth } = self;
         let wire = v1::DefaultsChange {
             hv_params: hv.write(),
             be_params: be.write(),
@@ -81,6 +89,7 @@ impl Field for DefaultsChange {
             disk_params: disk.write(),
             ipolicy: ipolicy.write(),
             ssh_keys: write_list(ssh_keys),
+            copy_bandwidth,
         };
         Some(wire).filter(|wire| *wire != v1::DefaultsChange::default())
     }
