@@ -408,8 +408,11 @@ impl MasterCall {
         match self {
             MasterCall::CopyImage { from_node, from, to_node, to } => {
                 let what = match (from, to) {
-                    (Image::Backup(image), _) => image.text(),
                     (_, Image::Export { name, .. }) => format!("export disk {}", disk_of_image(name)),
+                    (Image::Backup(BackupImage::Changes { disk, .. }), Image::Disk { .. }) => {
+                        format!("copy disk {}", disk.name)
+                    }
+                    (Image::Backup(image), _) => image.text(),
                     (Image::Export { name, .. }, _) => {
                         format!("import disk {}", disk_of_image(name))
                     }

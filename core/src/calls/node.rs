@@ -160,7 +160,8 @@ pub enum NodeCall {
     ExportCheck {
         export: Uuid,
     },
-    /// Copies what all disks of a running guest hold at one moment into new files.
+    /// Copies what all disks of a running guest hold at one moment into new files. Only jobs of releases before
+    /// 0.3.0 have this call.
     DisksSnapshot {
         instance: Uuid,
         name: InstanceName,

@@ -258,7 +258,12 @@ mod tests {
     #[test]
     fn every_call_and_image_survives_the_wire() {
         let mut kinds = std::collections::BTreeSet::new();
-        for call in calls() {
+        // Only jobs of earlier releases have it.
+        let (instance, name) =
+            (uuid::Uuid::from_u128(1), muster_core::names::InstanceName::parse("web1").unwrap());
+        let old = NodeCall::DisksSnapshot { instance, name, disks: Vec::new() };
+        let node = muster_core::names::NodeName::parse("node1").unwrap();
+        for call in calls().into_iter().chain([Call::Node(node, old)]) {
             match call {
                 Call::Node(_, call) => {
                     let wire = v1::NodeCall::from(call.clone());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{deletion, generation, owners};
+use super::{capture, deletion, generation, owners};
 use crate::{
     calls::{Call, Image, NodeCall},
     edit::Edit,
@@ -22,7 +22,6 @@ use crate::{
         plan_parts, volumes,
     },
     params::ParamChange,
-    storage::{PoolName, VolumeRef},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -155,35 +154,6 @@ fn exported_params(cluster: &Cluster, instance: &Instance) -> Result<InstancePar
     Ok(InstanceParams { be: instance.params.be.changed(&size)?, ..instance.params.clone() })
 }
 
-/// The files that hold an instance's disks on its primary, in the disks' order.
-fn disk_files(instance: &Instance) -> Vec<VolumeRef> {
-    instance.disks.iter().map(|disk| disk.volume.clone()).collect()
-}
-
-/// The files that get what the disks of a running guest hold at one moment, in the disks' order.
-fn snapshots(given: CheckInput<'_>, instance: &Instance) -> Vec<VolumeRef> {
-    let is_shared = instance.disks.iter().all(|disk| disk.volume.pool == PoolName::SHARED_FILE);
-    let pool = if is_shared { PoolName::SHARED_FILE } else { PoolName::FILE };
-    (plan_parts::FILES..)
-        .take(instance.disks.len())
-        .map(|position| VolumeRef {
-            pool: pool.clone(),
-            name: plan_parts::fresh_uuid(given, position),
-            info: None,
-        })
-        .collect()
-}
-
-/// Fills these files; they go when the export has them.
-fn plan_snapshot(mut plan: Plan, instance: &Instance, files: &[VolumeRef]) -> Plan {
-    for (disk, file) in instance.disks.iter().zip(files) {
-        plan = volumes::plan_create(plan, &instance.primary, file, disk.size_mib);
-    }
-    let disks = instance.disks.iter().zip(files).map(|(disk, file)| (disk.volume.name, file.name)).collect();
-    let call = NodeCall::DisksSnapshot { instance: instance.uuid, name: instance.name.clone(), disks };
-    plan.harmless(Call::Node(instance.primary.clone(), call))
-}
-
 impl Operation for BackupExport {
     const ROW: Row = Row {
         op_id: "OP_BACKUP_EXPORT",
@@ -309,26 +279,21 @@ impl Operation for BackupExport {
             Plan::new().step(on_target(NodeCall::ExportStage { export: export.uuid }), discard.clone());
         plan.warnings.extend(owners::namesakes(given.cluster, instance, export));
         let live = instance.up && self.no_shutdown && given.cluster.hypervisor.writes_to_disks();
-        let files = if live { snapshots(given, instance) } else { disk_files(instance) };
-        if live {
-            plan = plan_snapshot(plan, instance, &files);
-        }
-        let copies = files.iter().enumerate().map(|(index, file)| {
+        let copies = instance.disks.iter().enumerate().map(|(index, disk)| {
+            let from = if live { capture::image(instance, disk) } else { volumes::image(&disk.volume) };
             let to = Image::Export { export: export.uuid, name: Export::image(index) };
-            plan_parts::copy((&instance.primary, volumes::image(file)), (&self.node, to))
+            plan_parts::copy((&instance.primary, from), (&self.node, to))
         });
-        plan = self.plan_read(plan, given, instance, |plan| copies.fold(plan, Plan::harmless));
+        let copy_all = |plan| copies.fold(plan, Plan::harmless);
+        plan = match live {
+            true => capture::plan(plan, given.cluster, instance, (export.uuid, None), copy_all),
+            false => self.plan_read(plan, given, instance, copy_all),
+        };
         let publish =
             NodeCall::ExportPublish { export: export.uuid, manifest: manifest::write(export, instance) };
         plan =
             plan.step(on_target(publish), discard).edit(Edit::ExportPut { export: Box::new(export.clone()) });
-        plan = deletion::plan(plan, older);
-        if live {
-            for file in &files {
-                plan = plan.cleanup(volumes::remove(&instance.primary, file));
-            }
-        }
-        plan
+        deletion::plan(plan, older)
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {

@@ -1,11 +1,7 @@
 //! The check and the plan of an export that adds a generation.
 
-use std::collections::BTreeMap;
-
-use uuid::Uuid;
-
 use super::{
-    deletion,
+    capture, deletion,
     export::{BackupExport, Checked},
     owners,
 };
@@ -13,8 +9,8 @@ use crate::{
     calls::{BackupCall, BackupImage, GenerationRef, Image},
     edit::Edit,
     model::{
-        Cluster, Export, ExportedDisk, Instance,
-        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention, manifest, sort_by_age},
+        Cluster, Disk, Export, ExportedDisk, Instance,
+        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention, manifest},
     },
     names::GenerationName,
     ops::{CheckInput, Plan, Refusal, lookup, plan_parts},
@@ -148,15 +144,6 @@ fn parent<'a>(
     }
 }
 
-/// Lists the newest generation of an instance on each node.
-fn newest(cluster: &Cluster, instance: &Instance) -> Vec<Uuid> {
-    let mut all = Vec::from_iter(
-        cluster.exports.values().filter(|it| it.belongs_to(instance) && it.generation.is_some()),
-    );
-    sort_by_age(&mut all);
-    BTreeMap::from_iter(all.into_iter().map(|export| (&export.node, export.uuid))).into_values().collect()
-}
-
 /// Lists the older generations on which the pruning relies.
 fn kept(
     op: &BackupExport,
@@ -190,29 +177,22 @@ pub(super) fn plan(
         Plan::new().step(plan_parts::backup(&op.node, stage), plan_parts::backup(&op.node, discard));
     plan.warnings.extend(owners::namesakes(given.cluster, instance, export));
     plan.warnings.extend(warning);
-    plan = op.plan_read(plan, given, instance, |mut plan| {
-        let capture = BackupCall::Capture {
-            instance: instance.uuid,
-            export: export.uuid,
-            volumes: instance.disks.iter().map(|disk| disk.volume.name).collect(),
-            since: parent.map(|it| it.uuid),
-            tracked: newest(given.cluster, instance),
-        };
-        let release = plan_parts::backup(primary, BackupCall::Release { instance: instance.uuid });
-        plan = plan.step(plan_parts::backup(primary, capture), release.clone());
-        for (index, disk) in instance.disks.iter().enumerate() {
-            let (instance, size_mib) = (instance.uuid, disk.size_mib);
-            if parent.is_some() {
-                let from =
-                    Image::Backup(BackupImage::Checksums { directory, name: name.clone(), index, size_mib });
-                let to = Image::Backup(BackupImage::Baseline { instance, volume: disk.volume.name });
-                plan = plan.harmless(plan_parts::copy((&op.node, from), (primary, to)));
-            }
-            let from = Image::Backup(BackupImage::Changes { instance, disk: disk.volume.clone(), size_mib });
-            let to = Image::Backup(BackupImage::Layer { directory, name: name.clone(), index, size_mib });
-            plan = plan.harmless(plan_parts::copy((primary, from), (&op.node, to)));
+    let copy_disk = |mut plan: Plan, (index, disk): (usize, &Disk)| {
+        let size_mib = disk.size_mib;
+        if parent.is_some() {
+            let from =
+                Image::Backup(BackupImage::Checksums { directory, name: name.clone(), index, size_mib });
+            let to =
+                Image::Backup(BackupImage::Baseline { instance: instance.uuid, volume: disk.volume.name });
+            plan = plan.harmless(plan_parts::copy((&op.node, from), (primary, to)));
         }
-        plan.harmless(release)
+        let to = Image::Backup(BackupImage::Layer { directory, name: name.clone(), index, size_mib });
+        plan.harmless(plan_parts::copy((primary, capture::image(instance, disk)), (&op.node, to)))
+    };
+    let copy_all = |plan| instance.disks.iter().enumerate().fold(plan, copy_disk);
+    let moments = (export.uuid, parent.map(|it| it.uuid));
+    plan = op.plan_read(plan, given, instance, |plan| {
+        capture::plan(plan, given.cluster, instance, moments, copy_all)
     });
     let publish = BackupCall::Publish {
         directory,

@@ -1,5 +1,6 @@
 //! Operations on exports of instances.
 
+pub(super) mod capture;
 mod deletion;
 pub(super) mod export;
 mod generation;
