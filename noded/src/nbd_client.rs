@@ -18,6 +18,8 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(50);
 const PAYLOAD_BYTES_MAX: u64 = 8192;
 /// Keeps one status request short, because the guest's writes to its range wait for it.
 const STATUS_BYTES_MAX: u64 = 256 << 20;
+/// No write waits for a query of a dirty bitmap. The protocol's lengths have 32 bits.
+const BITMAP_BYTES_MAX: u64 = 2 << 30;
 
 // The protocol's constants, without their prefix `NBD_`.
 const FLAG_C_FIXED_NEWSTYLE: u32 = 1;
@@ -77,13 +79,13 @@ fn with_length(bytes: &[u8]) -> Vec<u8> {
 }
 
 impl NbdClient {
-    pub(crate) fn connect(export: &NbdExport) -> io::Result<Self> {
+    pub(crate) fn connect(export: &NbdExport, bitmap: Option<&str>) -> io::Result<Self> {
         let socket = socket2::Socket::new(socket2::Domain::UNIX, socket2::Type::STREAM, None)?;
         socket.set_read_timeout(Some(REQUEST_LIMIT))?;
         // This one also limits the connecting.
         socket.set_write_timeout(Some(REQUEST_LIMIT))?;
         socket.connect(&socket2::SockAddr::unix(&export.socket)?)?;
-        NbdClient::handshake(socket.into(), &export.name, export.bitmap.as_deref())
+        NbdClient::handshake(socket.into(), &export.name, bitmap)
     }
 }
 
@@ -174,7 +176,8 @@ impl<S: Read + Write> NbdClient<S> {
 
     /// Returns the kind and the end of the extent at an offset. Beyond its end the disk has zeros.
     pub fn extent(&mut self, offset: u64) -> io::Result<(Extent, u64)> {
-        let length @ 1.. = self.size.saturating_sub(offset).min(STATUS_BYTES_MAX) else {
+        let length_max = if self.has_bitmap { BITMAP_BYTES_MAX } else { STATUS_BYTES_MAX };
+        let length @ 1.. = self.size.saturating_sub(offset).min(length_max) else {
             return Ok((Extent::Zeros, u64::MAX));
         };
         self.request(CMD_BLOCK_STATUS, CMD_FLAG_REQ_ONE, offset, length)?;

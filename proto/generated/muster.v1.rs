@@ -5149,7 +5149,8 @@ pub mod backup_call {
         Verify(Verify),
     }
 }
-/// An image that a backup or a restore transfers.
+/// An image that a backup or a restore transfers. Since protocol 4, parent_mib is the disk's size in the parent generation if
+/// it has grown since, and 0 if it has no predecessor there.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupImage {
     #[prost(oneof = "backup_image::Image", tags = "1, 2, 3, 4, 5, 6")]
@@ -5168,6 +5169,8 @@ pub mod backup_image {
         pub index: u32,
         #[prost(uint64, tag = "4")]
         pub size_mib: u64,
+        #[prost(uint64, optional, tag = "5")]
+        pub parent_mib: ::core::option::Option<u64>,
     }
     /// Reads the checksum of every chunk in the parent of a staged generation.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5180,6 +5183,8 @@ pub mod backup_image {
         pub index: u32,
         #[prost(uint64, tag = "4")]
         pub size_mib: u64,
+        #[prost(uint64, optional, tag = "5")]
+        pub parent_mib: ::core::option::Option<u64>,
     }
     /// Writes those checksums to a capture.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5198,6 +5203,8 @@ pub mod backup_image {
         pub disk: ::core::option::Option<super::Volume>,
         #[prost(uint64, tag = "3")]
         pub size_mib: u64,
+        #[prost(uint64, optional, tag = "4")]
+        pub parent_mib: ::core::option::Option<u64>,
     }
     /// Reads a disk from a directory below one of the roots: of a generation, or else of a plain export.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

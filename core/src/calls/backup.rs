@@ -109,17 +109,40 @@ impl BackupCall {
 }
 
 /// An image that a backup or a restore transfers. `index` is the position of its disk.
+///
+/// `parent_mib` is the disk's size in the parent generation if it has grown since, and 0 if it has no predecessor there.
+/// Nodes before protocol 4 would ignore it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind")]
 pub enum BackupImage {
     /// Reads the whole disk of a published generation, or writes `Changes` to a staged one.
-    Layer { directory: Uuid, name: GenerationName, index: usize, size_mib: u64 },
+    Layer {
+        directory: Uuid,
+        name: GenerationName,
+        index: usize,
+        size_mib: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        parent_mib: Option<u64>,
+    },
     /// Reads the checksum of every chunk in the parent of a staged generation.
-    Checksums { directory: Uuid, name: GenerationName, index: usize, size_mib: u64 },
+    Checksums {
+        directory: Uuid,
+        name: GenerationName,
+        index: usize,
+        size_mib: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        parent_mib: Option<u64>,
+    },
     /// Writes those checksums to a capture.
     Baseline { instance: Uuid, volume: Uuid },
     /// Reads the chunks of a captured disk that differ from its baseline, which by default is all zeros.
-    Changes { instance: Uuid, disk: VolumeRef, size_mib: u64 },
+    Changes {
+        instance: Uuid,
+        disk: VolumeRef,
+        size_mib: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        parent_mib: Option<u64>,
+    },
     /// Reads a disk from a directory below one of `roots`: of a generation, or else of a plain export.
     External {
         path: FilePath,
@@ -143,6 +166,16 @@ impl BackupImage {
     /// Returns the volume that it reads.
     pub fn volume(&self) -> Option<&VolumeRef> {
         if let BackupImage::Changes { disk, .. } = self { Some(disk) } else { None }
+    }
+
+    /// Whether it belongs to a disk that has another size than in the parent generation.
+    pub fn is_resized(&self) -> bool {
+        match self {
+            BackupImage::Layer { parent_mib, .. }
+            | BackupImage::Checksums { parent_mib, .. }
+            | BackupImage::Changes { parent_mib, .. } => parent_mib.is_some(),
+            BackupImage::Baseline { .. } | BackupImage::External { .. } | BackupImage::Dump { .. } => false,
+        }
     }
 
     /// Describes a copy from this image.

@@ -74,7 +74,13 @@ pub(super) fn new_baseline(node: &Node, instance: Uuid, volume: Uuid) -> Result<
     Ok(file)
 }
 
-fn source(node: &Node, capture: &Capture, volume: &VolumeRef, size_mib: u64) -> Result<Source> {
+fn source(
+    node: &Node,
+    capture: &Capture,
+    volume: &VolumeRef,
+    size_mib: u64,
+    tracked_mib: u64,
+) -> Result<Source> {
     if !capture.is_live() {
         return open_volume(node, volume, size_mib);
     }
@@ -82,7 +88,7 @@ fn source(node: &Node, capture: &Capture, volume: &VolumeRef, size_mib: u64) -> 
         .disk(volume.name)
         .ok_or_else(|| BackupError::Refused(format!("disk {} was not captured", volume.name)))?;
     // A guest may not have been told yet that its disk has grown.
-    let view = View::open(disk).map_err(BackupError::Read)?;
+    let view = View::open(disk, tracked_mib * MIB).map_err(BackupError::Read)?;
     check_size(volume, view.size().max(size_mib * MIB), size_mib).map(|()| Source::Guest(view))
 }
 
@@ -91,15 +97,15 @@ pub(super) fn read(
     node: &Node,
     instance: Uuid,
     volume: &VolumeRef,
-    size_mib: u64,
+    (size_mib, parent_mib): (u64, Option<u64>),
     sink: Sink<'_>,
 ) -> Result<()> {
     let capture = of(node, instance)?;
     let read = match capture.baseline(volume.name) {
-        None if capture.needs_baselines => {
+        None if capture.needs_baselines && parent_mib != Some(0) => {
             Err(BackupError::Refused("the previous checksums are missing".to_owned()))
         }
-        baseline => source(node, &capture, volume, size_mib)
+        baseline => source(node, &capture, volume, size_mib, parent_mib.unwrap_or(size_mib))
             .and_then(|it| it.changes(size_mib * MIB, baseline.as_deref(), sink)),
     };
     match (capture.end_reason(), read) {

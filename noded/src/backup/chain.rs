@@ -71,11 +71,15 @@ impl Chain {
             |name| SumsReader::open(directory, name, index),
             |it| it.parent.as_ref(),
         )?;
-        match layers.iter().find(|layer| layer.size != size) {
-            Some(layer) => Err(damaged(
-                &layer.path,
-                format!("its disk has {} bytes instead of {size_mib} MiB", layer.size),
-            )),
+        let top = &layers[layers.len() - 1];
+        if top.size != size {
+            return Err(damaged(
+                &top.path,
+                format!("its disk has {} bytes instead of {size_mib} MiB", top.size),
+            ));
+        }
+        match layers.windows(2).find(|pair| pair[0].size > pair[1].size) {
+            Some(pair) => Err(damaged(&pair[0].path, "its disk is larger than in the next generation")),
             None => Ok(Chain { layers, sums, size }),
         }
     }

@@ -113,6 +113,9 @@ impl Layer {
 
     /// Returns the offset of a window's L2 table, or 0 if it has none.
     pub(super) fn table(&self, window: u64) -> Result<u64> {
+        if window >= windows(self.size) {
+            return Ok(0);
+        }
         Ok(self.checked(self.entry(L1_TABLE * CHUNK + window * 8)?)? & OFFSET)
     }
 

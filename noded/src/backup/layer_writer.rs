@@ -4,7 +4,7 @@
 //! leaves the chunks that were being written undefined, and all others intact. Tables are sparse, so a lone chunk costs one
 //! block of the file system more, and not a cluster.
 
-use std::{fs::File, os::unix::fs::FileExt};
+use std::{fs::File, os::unix::fs::FileExt, path::PathBuf};
 
 use muster_core::names::GenerationName;
 use muster_host::failed;
@@ -12,7 +12,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 
 use super::{
     CHUNK, CHUNK_LEN, Result,
-    directory::{Directory, IMAGE},
+    directory::IMAGE,
     error::damaged,
     layer::{
         COPIED, L1_TABLE, Layer, OFFSET, REFCOUNT_BLOCK, REFCOUNT_TABLE, WINDOW, ZEROS, header, windows,
@@ -30,23 +30,32 @@ pub(super) struct LayerWriter {
     clusters: u64,
 }
 
+/// Returns the number of clusters in the L1 table of a disk: one for each 4 TiB.
+pub(super) fn l1_clusters(size: u64) -> u64 {
+    windows(size).div_ceil(WINDOW)
+}
+
 impl LayerWriter {
     fn empty(layer: Layer) -> Self {
-        LayerWriter { clusters: L1_TABLE + windows(layer.size).div_ceil(WINDOW), layer }
+        LayerWriter { clusters: L1_TABLE + l1_clusters(layer.size), layer }
     }
 
     pub(super) fn create(
-        directory: &Directory,
-        name: &GenerationName,
+        (file, path): (File, PathBuf),
         index: usize,
         size: u64,
         parent: Option<GenerationName>,
     ) -> Result<Self> {
-        let (file, path) = directory.create(&name.file(index, IMAGE))?;
-        let header = header(size, parent.as_ref().map(|it| it.file(index, IMAGE)).as_deref());
-        let writer = LayerWriter::empty(Layer { file, path, size, parent });
-        writer.write(0, &header)?;
-        writer.sync().map(|()| writer)
+        let mut writer = LayerWriter::empty(Layer { file, path, size, parent });
+        writer.set_size(index, size).map(|()| writer)
+    }
+
+    /// Writes the header for a disk of this size, whose L1 table must fit into the same clusters.
+    pub(super) fn set_size(&mut self, index: usize, size: u64) -> Result<()> {
+        assert_eq!(l1_clusters(size), l1_clusters(self.layer.size), "data follows the L1 table");
+        self.layer.size = size;
+        self.write(0, &header(size, self.layer.parent.as_ref().map(|it| it.file(index, IMAGE)).as_deref()))?;
+        self.sync()
     }
 
     /// Continues a layer, without the clusters that an interrupted writer has left at its end.
@@ -142,12 +151,14 @@ impl LayerWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backup::directory::Directory;
 
     #[test]
     fn qemu_accepts_an_image_that_ends_around_its_second_refcount_block() {
         let (temporary, name) = (tempfile::tempdir().unwrap(), GenerationName::parse("t-1").unwrap());
         let directory = Directory::own(temporary.path()).unwrap();
-        let mut writer = LayerWriter::create(&directory, &name, 0, 33 << 30, None).unwrap();
+        let mut writer =
+            LayerWriter::create(directory.create(&name.file(0, IMAGE)).unwrap(), 0, 33 << 30, None).unwrap();
         let mut chunks = 0..;
         // Without data the clusters stay holes.
         for end in [COUNTED, COUNTED + 1, COUNTED + 9] {

@@ -17,7 +17,7 @@ use super::{
     directory::{Directory, IMAGE, LOCK, MANIFEST, PRUNED, STAGED, SUMS},
     generations::SUSPECT,
     layer::{Layer, data_of, windows},
-    layer_writer::LayerWriter,
+    layer_writer::{LayerWriter, l1_clusters},
     sums::{END, SumsReader, SumsWriter},
 };
 use crate::backup::BackupError;
@@ -154,15 +154,33 @@ fn merge_images(
     proceed: Proceed<'_>,
 ) -> Result<()> {
     let (older, newer) = (Layer::open(directory, parent, index)?, Layer::open(directory, child, index)?);
-    let (path, mut merged, mut data) = (older.path.clone(), LayerWriter::reopen(older)?, vec![0; CHUNK_LEN]);
-    for window in 0..windows(newer.size) {
-        for (chunk, entry) in newer.entries(window)? {
-            proceed()?;
-            let read = data_of(entry).map(|offset| newer.read(offset, &mut data)).transpose()?;
-            merged.put(chunk, read.map(|()| &data[..]))?;
-        }
+    let (path, mut merged);
+    if l1_clusters(older.size) == l1_clusters(newer.size) {
+        let size = newer.size.max(older.size);
+        (path, merged) = (older.path.clone(), LayerWriter::reopen(older)?);
+        merged.set_size(index, size)?;
+    } else {
+        // The disk has outgrown the L1 table, so both go into a new image.
+        let file = directory.create(&parent.file(index, &format!("{IMAGE}.new")))?;
+        (path, merged) =
+            (file.1.clone(), LayerWriter::create(file, index, newer.size, older.parent.clone())?);
+        copy_chunks(&older, &mut merged, proceed)?;
     }
+    copy_chunks(&newer, &mut merged, proceed)?;
     merged.finish()?;
     proceed()?;
-    directory.rename(&path, &newer.path)
+    directory.rename(&path, &newer.path)?;
+    Ok(remove_file(&directory.path.join(parent.file(index, IMAGE)))?)
+}
+
+fn copy_chunks(from: &Layer, to: &mut LayerWriter, proceed: Proceed<'_>) -> Result<()> {
+    let mut data = vec![0; CHUNK_LEN];
+    for window in 0..windows(from.size) {
+        for (chunk, entry) in from.entries(window)? {
+            proceed()?;
+            let read = data_of(entry).map(|offset| from.read(offset, &mut data)).transpose()?;
+            to.put(chunk, read.map(|()| &data[..]))?;
+        }
+    }
+    Ok(())
 }

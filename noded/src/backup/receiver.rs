@@ -6,7 +6,7 @@ use muster_core::names::GenerationName;
 
 use super::{
     CHUNK, CHUNK_LEN, Result,
-    directory::{Directory, SUMS},
+    directory::{Directory, IMAGE, SUMS},
     generations,
     layer_writer::LayerWriter,
     sums::{OF_ZEROS, SumsWriter, checksum},
@@ -24,10 +24,17 @@ pub(crate) struct Receiver {
 }
 
 impl Receiver {
-    pub(super) fn new(directory: Directory, name: &GenerationName, index: usize, size: u64) -> Result<Self> {
-        let parent = generations::staged_parent(&directory, name)?;
+    /// Starts a disk. One that `is_new` does not build on the generation's parent.
+    pub(super) fn new(
+        directory: Directory,
+        name: &GenerationName,
+        index: usize,
+        size: u64,
+        is_new: bool,
+    ) -> Result<Self> {
+        let parent = generations::staged_parent(&directory, name)?.filter(|_| !is_new);
         let sums = SumsWriter::new(directory.create(&name.file(index, SUMS))?, name, index, parent.as_ref())?;
-        let layer = LayerWriter::create(&directory, name, index, size, parent)?;
+        let layer = LayerWriter::create(directory.create(&name.file(index, IMAGE))?, index, size, parent)?;
         Ok(Receiver { directory, layer, sums, rest: 0..size, received: 0 })
     }
 

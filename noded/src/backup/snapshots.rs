@@ -95,7 +95,9 @@ fn prepare(node: &Node, copies: &[VolumeCopy], task: Task<'_>) -> Result<(Vec<Pa
 
 fn fill_from_capture(node: &Node, instance: Uuid, pairs: &[Pair], task: Task<'_>) -> Result<()> {
     pairs.iter().try_for_each(|pair| {
-        pair.fill(task, |sink| capture::read(node, instance, &pair.from.reference, pair.size_mib, sink))
+        pair.fill(task, |sink| {
+            capture::read(node, instance, &pair.from.reference, (pair.size_mib, None), sink)
+        })
     })
 }
 

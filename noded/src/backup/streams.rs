@@ -34,17 +34,18 @@ pub(crate) fn length(image: &BackupImage) -> u64 {
 
 fn read_to(node: &Node, image: &BackupImage, sink: Sink<'_>) -> Result<()> {
     match image {
-        BackupImage::Layer { directory, name, index, size_mib } => {
+        BackupImage::Layer { directory, name, index, size_mib, .. } => {
             Chain::open(&Directory::own(&node.backup_path(*directory))?, name, *index, *size_mib)?
                 .read(None, sink)
         }
-        BackupImage::Checksums { directory, name, index, size_mib } => {
+        BackupImage::Checksums { directory, name, index, size_mib, parent_mib } => {
             let directory = Directory::own(&node.backup_path(*directory))?;
-            generations::staged_parent(&directory, name)?
-                .map_or(Ok(()), |parent| Chain::open(&directory, &parent, *index, *size_mib)?.checksums(sink))
+            generations::staged_parent(&directory, name)?.map_or(Ok(()), |parent| {
+                Chain::open(&directory, &parent, *index, parent_mib.unwrap_or(*size_mib))?.checksums(sink)
+            })
         }
-        BackupImage::Changes { instance, disk, size_mib } => {
-            capture::read(node, *instance, disk, *size_mib, sink)
+        BackupImage::Changes { instance, disk, size_mib, parent_mib } => {
+            capture::read(node, *instance, disk, (*size_mib, *parent_mib), sink)
         }
         BackupImage::External { path, roots, name, index, size_mib } => {
             match (Directory::external(path, roots)?, name) {
@@ -93,12 +94,13 @@ pub(crate) enum Writer {
 
 pub(crate) fn writer(node: &Node, image: &BackupImage, sent_length: u64) -> Result<Writer> {
     match image {
-        BackupImage::Layer { directory, name, index, .. } if sent_length == length(image) => {
+        BackupImage::Layer { directory, name, index, parent_mib, .. } if sent_length == length(image) => {
             Ok(Writer::Layer(Box::new(Receiver::new(
                 Directory::own(&node.backup_path(*directory))?,
                 name,
                 *index,
                 sent_length,
+                *parent_mib == Some(0),
             )?)))
         }
         BackupImage::Baseline { instance, volume } => Ok(Writer::Raw(ImageWriter::begin(

@@ -17,13 +17,21 @@ use crate::{
 
 #[derive(Debug)]
 pub(super) struct View {
+    /// Reads the data and the allocation map.
     client: NbdClient,
+    /// Reads the dirty bitmap, if QEMU has one.
+    bitmap: Option<NbdClient>,
+    /// The bitmap applies up to this offset, at which the disk ended in the previous generation.
+    tracked: u64,
     disk: Arc<CapturedDisk>,
 }
 
 impl View {
-    pub(super) fn open(disk: Arc<CapturedDisk>) -> io::Result<Self> {
-        Ok(View { client: NbdClient::connect(&disk.export)?, disk })
+    pub(super) fn open(disk: Arc<CapturedDisk>, tracked: u64) -> io::Result<Self> {
+        let export = &disk.export;
+        let bitmap =
+            export.bitmap.as_deref().map(|name| NbdClient::connect(export, Some(name))).transpose()?;
+        Ok(View { client: NbdClient::connect(export, None)?, bitmap, tracked, disk })
     }
 
     pub(super) fn size(&self) -> u64 {
@@ -32,6 +40,17 @@ impl View {
 
     /// Returns the kind and the end of the extent at an offset.
     pub(super) fn extent(&mut self, offset: u64) -> io::Result<(Extent, u64)> {
+        let Some(bitmap) = self.bitmap.as_mut().filter(|_| offset < self.tracked) else {
+            return self.allocation(offset);
+        };
+        match bitmap.extent(offset)? {
+            (Extent::Unchanged, end) => Ok((Extent::Unchanged, end.min(self.tracked))),
+            // A TRIM makes holes dirty.
+            (_, dirty_end) => self.allocation(offset).map(|(extent, end)| (extent, end.min(dirty_end))),
+        }
+    }
+
+    fn allocation(&mut self, offset: u64) -> io::Result<(Extent, u64)> {
         // In this order, because old data is saved before the guest may discard it.
         Ok(match (self.client.extent(offset)?, seek(&self.disk.scratch, SeekFrom::Data(offset))?) {
             ((Extent::Zeros, _), Some(saved)) if saved == offset => (Extent::Data, offset + 1),

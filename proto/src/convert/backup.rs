@@ -123,10 +123,10 @@ variants! {
 
 variants! {
     BackupImage, image: backup_image::Image;
-    Layer { directory, name, index, size_mib }
-    Checksums { directory, name, index, size_mib }
+    Layer { directory, name, index, size_mib, parent_mib }
+    Checksums { directory, name, index, size_mib, parent_mib }
     Baseline { instance, volume }
-    Changes { instance, disk, size_mib }
+    Changes { instance, disk, size_mib, parent_mib }
     External { path, roots, name, index, size_mib }
     Dump { path, roots, file, index, exported_mib, size_mib }
 }

@@ -39,11 +39,8 @@ pub(crate) fn plan(
     read(plan.step(plan_parts::backup(&instance.primary, capture), release.clone())).harmless(release)
 }
 
-/// Names the data of a captured disk.
-pub(crate) fn image(instance: &Instance, disk: &Disk) -> Image {
-    Image::Backup(BackupImage::Changes {
-        instance: instance.uuid,
-        disk: disk.volume.clone(),
-        size_mib: disk.size_mib,
-    })
+/// Names the data of a captured disk. See [`BackupImage`] for `parent_mib`.
+pub(crate) fn image(instance: &Instance, disk: &Disk, parent_mib: Option<u64>) -> Image {
+    let (instance, size_mib) = (instance.uuid, disk.size_mib);
+    Image::Backup(BackupImage::Changes { instance, disk: disk.volume.clone(), size_mib, parent_mib })
 }

@@ -55,6 +55,9 @@ pub struct ExportContext {
     pub former_names: BTreeSet<InstanceName>,
     /// The highest number among its generations that are on the node, but not in the configuration.
     pub unlisted_number: Option<u32>,
+    /// The primary or the backup node, if its release continues a chain only while all disks keep their sizes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub old_node: Option<NodeName>,
 }
 
 impl ExportContext {
@@ -280,7 +283,7 @@ impl Operation for BackupExport {
         plan.warnings.extend(owners::namesakes(given.cluster, instance, export));
         let live = instance.up && self.no_shutdown && given.cluster.hypervisor.writes_to_disks();
         let copies = instance.disks.iter().enumerate().map(|(index, disk)| {
-            let from = if live { capture::image(instance, disk) } else { volumes::image(&disk.volume) };
+            let from = if live { capture::image(instance, disk, None) } else { volumes::image(&disk.volume) };
             let to = Image::Export { export: export.uuid, name: Export::image(index) };
             plan_parts::copy((&instance.primary, from), (&self.node, to))
         });

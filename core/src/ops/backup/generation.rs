@@ -138,10 +138,19 @@ fn parent<'a>(
         return Err("another instance has continued its chain".to_owned());
     }
     let shape = |disk: &ExportedDisk| (disk.slot, disk.size_mib);
-    match last.disks.iter().map(shape).eq(new.disks.iter().map(shape)) {
-        true => Ok(last),
-        false => Err("a disk was added, removed or resized since the last generation".to_owned()),
+    match &op.context.old_node {
+        Some(node) if !last.disks.iter().map(shape).eq(new.disks.iter().map(shape)) => Err(format!(
+            "a disk was added, removed or resized since the last generation, and {node} runs a release before 0.3.0"
+        )),
+        Some(_) | None => Ok(last),
     }
+}
+
+/// Returns the size of the disk in the parent on which the one at this index builds, or 0 if there is none. A disk that has
+/// changed its index has none, because its dirty bitmap does not describe that image.
+fn predecessor_mib(parent: &Export, index: usize, disk: &Disk) -> u64 {
+    let before = parent.disks.get(index).filter(|it| it.slot == disk.slot && it.size_mib <= disk.size_mib);
+    before.map_or(0, |it| it.size_mib)
 }
 
 /// Lists the older generations on which the pruning relies.
@@ -179,15 +188,22 @@ pub(super) fn plan(
     plan.warnings.extend(warning);
     let copy_disk = |mut plan: Plan, (index, disk): (usize, &Disk)| {
         let size_mib = disk.size_mib;
-        if parent.is_some() {
-            let from =
-                Image::Backup(BackupImage::Checksums { directory, name: name.clone(), index, size_mib });
+        let parent_mib = parent.map(|it| predecessor_mib(it, index, disk)).filter(|mib| *mib != size_mib);
+        if parent.is_some() && parent_mib != Some(0) {
+            let from = Image::Backup(BackupImage::Checksums {
+                directory,
+                name: name.clone(),
+                index,
+                size_mib,
+                parent_mib,
+            });
             let to =
                 Image::Backup(BackupImage::Baseline { instance: instance.uuid, volume: disk.volume.name });
             plan = plan.harmless(plan_parts::copy((&op.node, from), (primary, to)));
         }
-        let to = Image::Backup(BackupImage::Layer { directory, name: name.clone(), index, size_mib });
-        plan.harmless(plan_parts::copy((primary, capture::image(instance, disk)), (&op.node, to)))
+        let to =
+            Image::Backup(BackupImage::Layer { directory, name: name.clone(), index, size_mib, parent_mib });
+        plan.harmless(plan_parts::copy((primary, capture::image(instance, disk, parent_mib)), (&op.node, to)))
     };
     let copy_all = |plan| instance.disks.iter().enumerate().fold(plan, copy_disk);
     let moments = (export.uuid, parent.map(|it| it.uuid));

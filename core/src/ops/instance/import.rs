@@ -223,7 +223,8 @@ impl ImportSource {
                     Image::Backup(BackupImage::External { path, roots, name, index, size_mib })
                 }
                 (None, Some(name)) => {
-                    Image::Backup(BackupImage::Layer { directory: export.directory(), name, index, size_mib })
+                    let directory = export.directory();
+                    Image::Backup(BackupImage::Layer { directory, name, index, size_mib, parent_mib: None })
                 }
                 (None, None) => Image::Export { export: export.uuid, name: Export::image(index) },
             };

@@ -99,10 +99,10 @@ impl Holdings {
             BackupImage::Checksums { name, index, .. } => self
                 .inherited(self.generations.get(name).ok_or("the generation is not staged")?, *index)
                 .map(Some),
-            BackupImage::Changes { instance, disk, .. } => {
+            BackupImage::Changes { instance, disk, parent_mib, .. } => {
                 let (content, baseline) =
                     self.captures.get(instance).and_then(|it| it.0.get(&disk.name)).ok_or(NO_CAPTURE)?;
-                Ok((content != baseline).then_some(*content))
+                Ok((content != baseline || *parent_mib == Some(0)).then_some(*content))
             }
             BackupImage::Baseline { .. } | BackupImage::External { .. } | BackupImage::Dump { .. } => {
                 Err(format!("cannot read {image:?}"))
