@@ -144,7 +144,7 @@ const COMMON: [(&str, Presence, &str); 19] = [
 ];
 
 /// What the operations' own variables are.
-const MEANINGS: [(&str, &str); 35] = [
+const MEANINGS: [(&str, &str); 37] = [
     ("DISK_ID", "the mirror component's number, as gnt-instance info prints it"),
     ("DISK_NAME", "the disk's name, such as sda, or its index if it has none"),
     ("DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
@@ -152,7 +152,7 @@ const MEANINGS: [(&str, &str); 35] = [
     ("EXPORT_NODE", "the node that receives the export"),
     ("FORCE", "True if --force was given"),
     ("IGNORE_CONSISTENCY", "True if --ignore-consistency was given"),
-    ("INSTANCE_ADD_MODE", "create or import"),
+    ("INSTANCE_ADD_MODE", "create, import or clone"),
     ("INSTANCE_DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
     ("INSTANCE_IP", "the instance's IP address, if it has one"),
     ("INSTANCE_NAME", "the instance"),
@@ -176,8 +176,10 @@ const MEANINGS: [(&str, &str); 35] = [
     ("OLD_SECONDARY", "the node that had the component"),
     ("SNAPSHOT_NAME", "the snapshot that is taken, rolled back to or removed"),
     ("SRC_IMAGE", "for an import: the disk image file in the export"),
+    ("SRC_INSTANCE", "for a clone: the instance that is copied"),
     ("SRC_NODE", "for an import: the node that has the export"),
     ("SRC_PATH", "for an import: the export's directory"),
+    ("SRC_SNAPSHOT", "for a clone of a snapshot: its name"),
     ("SWAP_SIZE", "size of the second disk in MiB; 0 if there is none"),
     ("VCPUS", "number of vCPUs, after any change"),
 ];
@@ -473,10 +475,19 @@ mod tests {
                 operations.flat_map(|op| op.own.iter().filter(sometimes)).map(|v| v.name).collect();
             let plain = names.into_iter().filter(|name| !is_one_of_many(name));
             let right: &[&str] = match version {
-                HooksVersion::V1 => {
-                    &["FORCE", "IGNORE_CONSISTENCY", "INSTANCE_IP", "SRC_IMAGE", "SRC_NODE", "SRC_PATH"]
+                HooksVersion::V1 => &[
+                    "FORCE",
+                    "IGNORE_CONSISTENCY",
+                    "INSTANCE_IP",
+                    "SRC_IMAGE",
+                    "SRC_INSTANCE",
+                    "SRC_NODE",
+                    "SRC_PATH",
+                    "SRC_SNAPSHOT",
+                ],
+                HooksVersion::V2 => {
+                    &["SRC_IMAGE", "SRC_IMAGES", "SRC_INSTANCE", "SRC_NODE", "SRC_PATH", "SRC_SNAPSHOT"]
                 }
-                HooksVersion::V2 => &["SRC_IMAGE", "SRC_IMAGES", "SRC_NODE", "SRC_PATH"],
             };
             assert_eq!(plain.collect::<Vec<_>>(), right);
         }

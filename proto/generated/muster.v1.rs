@@ -10265,6 +10265,25 @@ pub struct InstanceAdd {
     /// The storage pool of the disks that name none; by default that of the template.
     #[prost(string, optional, tag = "51")]
     pub pool: ::core::option::Option<::prost::alloc::string::String>,
+    /// Set for a clone. An empty disk_template then stands for the source's template and pools, and os must be empty.
+    #[prost(message, optional, tag = "52")]
+    pub clone_of: ::core::option::Option<CloneSource>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CloneSource {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// By default, the instance as it is when the job runs.
+    #[prost(string, optional, tag = "2")]
+    pub snapshot: ::core::option::Option<::prost::alloc::string::String>,
+    /// A NIC stays in its network, and gets a new address from it if it had one. The tags are copied. InstanceAdd can name
+    /// others, and these fields leave them out.
+    #[prost(bool, tag = "3")]
+    pub omit_network: bool,
+    #[prost(bool, tag = "4")]
+    pub omit_ip: bool,
+    #[prost(bool, tag = "5")]
+    pub omit_tags: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImportSource {

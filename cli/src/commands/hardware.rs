@@ -92,6 +92,7 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Fai
         no_wait_for_sync: new.no_wait_for_sync,
         tags: new.tags.into_iter().collect(),
         source: None,
+        clone_of: None,
     })
 }
 

@@ -2,10 +2,12 @@
 //! on all of them.
 
 mod backups;
+mod clones;
 mod guest_setup;
 mod storage;
 
 pub use self::backups::{schedule_name, with_backups, with_snapshot};
+pub use self::clones::clones;
 pub use self::guest_setup::{SECRET, cloud_init, image, private_params, with_image};
 pub use self::storage::{ceph_on_offline_node, in_pool, pool, with_pools};
 

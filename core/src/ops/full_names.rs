@@ -3,7 +3,7 @@
 
 use uuid::Uuid;
 
-use super::{ImportSource, InstanceModify, Op};
+use super::{ImportSource, InstanceAdd, InstanceModify, Op};
 use crate::{
     model::Cluster,
     names::{InstanceName, NodeName},
@@ -18,8 +18,8 @@ pub enum KnownName<'a> {
     Instance(&'a mut InstanceName),
     /// An instance that was exported, and may be gone since.
     Exported(&'a mut InstanceName),
-    /// The export of an import, by such a name or by its UUID.
-    Import(&'a mut ImportSource),
+    /// The nodes of a new instance, and its export or the instance that it is cloned from.
+    Added(&'a mut InstanceAdd),
     /// The instance and the new secondary of a modification, and the networks of the instance's NICs.
     Modified(&'a mut InstanceModify),
     /// The instance of a rollback, and the NICs of its snapshot.
@@ -27,6 +27,18 @@ pub enum KnownName<'a> {
     Node(&'a mut NodeName),
     /// A node, or something else whose name stays as it is.
     MaybeNode(&'a mut String),
+}
+
+/// Expands the export of an import, which is named by an instance or by its UUID.
+fn write_out_export(source: &mut ImportSource, cluster: &Cluster) {
+    KnownName::Node(&mut source.node).write_out(cluster);
+    if Uuid::try_parse(&source.export).is_err()
+        && let Ok(mut name) = InstanceName::parse(&source.export)
+    {
+        KnownName::Exported(&mut name).write_out(cluster);
+        source.export = name.to_string();
+    }
+    source.expect_nics(cluster);
 }
 
 impl KnownName<'_> {
@@ -39,15 +51,14 @@ impl KnownName<'_> {
                 let known = name.meant(&exported).or_else(|| name.meant(&cluster.instances));
                 *name = known.unwrap_or(name).clone();
             }
-            KnownName::Import(source) => {
-                KnownName::Node(&mut source.node).write_out(cluster);
-                if Uuid::try_parse(&source.export).is_err()
-                    && let Ok(mut name) = InstanceName::parse(&source.export)
-                {
-                    KnownName::Exported(&mut name).write_out(cluster);
-                    source.export = name.to_string();
-                }
-                source.expect_nics(cluster);
+            KnownName::Added(op) => {
+                let nodes = op.primary.iter_mut().chain(&mut op.secondary);
+                nodes.for_each(|node| KnownName::Node(node).write_out(cluster));
+                op.source.iter_mut().for_each(|source| write_out_export(source, cluster));
+                op.clone_of
+                    .iter_mut()
+                    .for_each(|it| KnownName::Instance(&mut it.instance).write_out(cluster));
+                op.expect_source(cluster);
             }
             KnownName::Modified(op) => {
                 KnownName::Instance(&mut op.instance).write_out(cluster);

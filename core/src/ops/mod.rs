@@ -571,6 +571,7 @@ pub use cluster::roll::RollAction;
 pub use ganeti::trial::try_import;
 pub use hooks::directories::{hook_directories, used_directories};
 pub use hooks::unused_directory::UnusedDirectory;
+pub use instance::clone::CloneSource;
 pub use instance::hotplug::Hotplug;
 pub use instance::import::{ImportSource, Omitted};
 pub use instance::reboot::RebootKind;

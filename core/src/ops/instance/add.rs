@@ -1,8 +1,12 @@
-//! OP_INSTANCE_ADD: creates an instance with empty disks or from an export.
+//! OP_INSTANCE_ADD: creates an instance with empty disks, from an export, or as a clone.
 
 use serde::{Deserialize, Serialize};
 
-use super::{draft::Draft, import, install, nics};
+use super::{
+    clone::{CloneSource, Original},
+    draft::Draft,
+    import, install, nics,
+};
 use crate::{
     cloud_init::CloudInitChange,
     devices::{DiskSettings, NicSettings},
@@ -24,7 +28,7 @@ use crate::{
     tags::Tags,
 };
 
-/// The operation that creates an instance. In an import, values that are absent are taken from the export.
+/// The operation that creates an instance. In an import or a clone, values that are absent are taken from the source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceAdd {
     pub name: InstanceName,
@@ -73,15 +77,18 @@ pub struct InstanceAdd {
     pub tags: Tags,
     /// The export to take the disks from.
     pub source: Option<ImportSource>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clone_of: Option<CloneSource>,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
 }
 
-/// The result of the check: the new instance (not yet started) and, for an import, the export.
+/// The result of the check: the new instance (not yet started) and the source of an import or a clone.
 #[derive(Debug)]
 pub struct Checked {
     instance: Instance,
     export: Option<Export>,
+    original: Option<Original>,
     warnings: Vec<String>,
 }
 
@@ -118,8 +125,14 @@ fn bare_instance(
     primary: &NodeName,
     export: Option<&Export>,
 ) -> Result<Instance, Refusal> {
+    let omitted = op
+        .source
+        .iter()
+        .map(|it| it.omitted)
+        .chain(op.clone_of.iter().map(|it| it.omitted))
+        .any(|it| it.tags);
     let tags =
-        op.source.as_ref().zip(export).map_or(&op.tags, |(source, export)| source.tags(&op.tags, export));
+        export.filter(|_| !omitted && op.tags == Tags::default()).map_or(&op.tags, |export| &export.tags);
     Ok(Instance {
         uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
         name: op.name.clone(),
@@ -167,6 +180,7 @@ impl InstanceAdd {
             no_wait_for_sync: false,
             tags: Tags::default(),
             source: None,
+            clone_of: None,
             cloud_init: Default::default(),
             os_params_private: Default::default(),
             os_params_secret: Default::default(),
@@ -183,6 +197,7 @@ impl InstanceAdd {
     /// Whether the OS is installed on the instance's disks.
     fn installs(&self, instance: &Instance) -> bool {
         self.source.is_none()
+            && self.clone_of.is_none()
             && !self.no_install
             && instance.template.has_disks()
             && !self.adopts_first_disk()
@@ -217,20 +232,26 @@ fn set_up_os(
 
 /// Adds the exported devices, which keep their slots, and then the new ones: NICs first, so that NIC 0 gets port 0 however
 /// many disks there are.
-fn add_devices(op: &InstanceAdd, draft: &mut Draft<'_>, export: Option<&Export>) -> Result<(), Refusal> {
+fn add_devices(
+    op: &InstanceAdd,
+    draft: &mut Draft<'_>,
+    export: Option<&Export>,
+    original: Option<&Original>,
+) -> Result<(), Refusal> {
     if op.no_nics && !op.nics.is_empty() {
         return Err(Refusal("specify NICs or --no-nics, not both".to_owned()));
     }
     let state = if op.no_wait_for_sync { CopyState::Inconsistent } else { CopyState::Consistent };
     draft.reserve_addresses(&op.nics);
     draft.storage = VolumeRequest::in_pool(op.pool.clone());
-    match op.source.as_ref().zip(export) {
-        Some((source, export)) => {
-            import::restore_disks(op, draft, export, state)?;
-            import::restore_nics(op, draft, source, export)?;
-        }
-        None if op.nics.is_empty() && !op.no_nics => draft.add_nic(None, &NicSettings::default())?,
-        None => {}
+    if let Some((source, export)) = op.source.as_ref().zip(export) {
+        import::restore_disks(op, draft, (export, &op.disks), state)?;
+        import::restore_nics(op, draft, source, export)?;
+    } else if let Some((source, original)) = op.clone_of.as_ref().zip(original) {
+        import::restore_disks(op, draft, (&original.saved, &source.disks(op, original)), state)?;
+        source.add_nics(op, draft, original)?;
+    } else if op.nics.is_empty() && !op.no_nics {
+        draft.add_nic(None, &NicSettings::default())?;
     }
     for settings in op.nics.iter().skip(draft.instance.nics.len()) {
         draft.add_nic(None, settings)?;
@@ -305,8 +326,7 @@ impl Operation for InstanceAdd {
     }
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
-        let nodes = self.primary.iter_mut().chain(&mut self.secondary);
-        nodes.map(KnownName::Node).chain(self.source.iter_mut().map(KnownName::Import)).collect()
+        vec![KnownName::Added(self)]
     }
 
     fn placement(&self) -> Option<&PlacementOptions> {
@@ -330,7 +350,12 @@ impl Operation for InstanceAdd {
     }
 
     fn properties(&self) -> Properties {
-        Properties { is_copy: true, allocates: true, ..Properties::default() }
+        Properties {
+            is_copy: true,
+            is_backup: self.clone_of.is_some(),
+            allocates: true,
+            ..Properties::default()
+        }
     }
 
     fn adopted(&self) -> Vec<&VolumeId> {
@@ -356,6 +381,7 @@ impl Operation for InstanceAdd {
         };
         let used = used.with_private(&self.os_params_private, &self.os_params_secret).resolved(cluster);
         let is_required = (self.source.is_none() || foreign.is_some())
+            && self.clone_of.is_none()
             && self.template.has_disks()
             && !self.no_install
             && !self.adopts_first_disk();
@@ -369,9 +395,10 @@ impl Operation for InstanceAdd {
         );
         let nodes = self.primary.iter().chain(&self.secondary);
         let locks = nodes.fold(locks, |locks, node| locks.shared(LockName::Node(node)));
-        match &self.source {
-            None => nics::lock(locks, &self.nics, &[]),
-            Some(source) => source.lock(locks, &self.nics),
+        match (&self.source, &self.clone_of) {
+            (Some(source), _) => source.lock(locks, &self.nics),
+            (None, Some(source)) => source.lock(locks, &self.nics),
+            (None, None) => nics::lock(locks, &self.nics, &[]),
         }
     }
 
@@ -381,14 +408,16 @@ impl Operation for InstanceAdd {
             return Err(Refusal(format!("instance {} already exists", self.name)));
         }
         let primary = check_nodes(self, cluster)?;
+        let original = self.clone_of.as_ref().map(|source| source.check(self, cluster)).transpose()?;
         let export = self.source.as_ref().map(|source| source.check(cluster)).transpose()?;
-        let mut instance = bare_instance(self, given, primary, export)?;
-        set_up_os(self, cluster, &mut instance, export)?;
+        let saved = export.or(original.as_ref().map(|it| &it.saved));
+        let mut instance = bare_instance(self, given, primary, saved)?;
+        set_up_os(self, cluster, &mut instance, saved)?;
         self.source.iter().try_for_each(|source| source.check_dumps(&instance))?;
         import::restore_hardware(cluster, &mut instance, export);
         let ignored = guest::change_params(cluster, &mut instance, &self.hv, &self.be)?;
         let mut draft = Draft::new(given, instance, self.secondary.clone());
-        add_devices(self, &mut draft, export)?;
+        add_devices(self, &mut draft, export, original.as_ref())?;
         let (instance, mut warnings) = draft.finish()?;
         warnings.extend(ignored);
         warnings.extend(install::address_warnings(cluster, None, &instance));
@@ -403,12 +432,16 @@ impl Operation for InstanceAdd {
         let is_exempt = self.ignore_ipolicy || given.context.has_stand_ins;
         warnings.extend(guest::check_policy(cluster, None, &instance, is_exempt)?);
         warnings.extend(guest::check_recovery(cluster, None, &instance)?);
-        Ok(Checked { instance, export: export.cloned(), warnings })
+        Ok(Checked { instance, export: export.cloned(), original, warnings })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
         let exported = self.source.as_ref().zip(checked.export.as_ref());
         let images = exported.map(|(source, export)| source.image_files(export)).unwrap_or_default();
+        let fresh = |env: Env, mode| match &checked.original {
+            Some(original) => original.variables(env.set(mode, "clone")),
+            None => env.set(mode, "create"),
+        };
         match given.cluster.hooks.version {
             HooksVersion::V1 => {
                 let env = {
@@ -422,7 +455,7 @@ impl Operation for InstanceAdd {
                         .set("VCPUS", be.vcpus.0.to_string())
                         .optional("INSTANCE_IP", instance.ip().map(|ip| ip.to_string()));
                     match &checked.export {
-                        None => env.set("INSTANCE_ADD_MODE", "create"),
+                        None => fresh(env, "INSTANCE_ADD_MODE"),
                         Some(export) => env
                             .set("INSTANCE_ADD_MODE", "import")
                             .set("SRC_NODE", export.node.as_str())
@@ -434,7 +467,7 @@ impl Operation for InstanceAdd {
             }
             HooksVersion::V2 => {
                 let own = match &checked.export {
-                    None => Env::new().set("ADD_MODE", "create"),
+                    None => fresh(Env::new(), "ADD_MODE"),
                     Some(export) => Env::new()
                         .set("ADD_MODE", "import")
                         .set("SRC_NODE", export.node.as_str())
@@ -454,9 +487,10 @@ impl Operation for InstanceAdd {
         if installed {
             plan = install::plan_fetch(plan, given.cluster, instance);
         }
-        for disk in &instance.disks {
-            plan = volumes::plan_disk(plan, instance, disk);
-        }
+        plan = match &checked.original {
+            Some(original) => original.plan_disks(plan, given.cluster, instance),
+            None => instance.disks.iter().fold(plan, |plan, disk| volumes::plan_disk(plan, instance, disk)),
+        };
         if let Some((source, export)) = self.source.as_ref().zip(checked.export.as_ref()) {
             plan = source.plan_copies(plan, given.cluster, export, instance);
         }
@@ -466,7 +500,7 @@ impl Operation for InstanceAdd {
         }
         let kept = mirroring::followers(given.cluster, instance);
         let is_scripted = installed || self.source.as_ref().is_some_and(ImportSource::runs_script);
-        if is_scripted || instance.disks.iter().any(|disk| disk.is_adopted()) {
+        if is_scripted || checked.original.is_some() || instance.disks.iter().any(|disk| disk.is_adopted()) {
             // New files are empty on both sides, and an export's images are written on both sides.
             plan = mirroring::plan_fill(plan, given.cluster, instance, &kept);
         } else {
@@ -517,7 +551,12 @@ impl Operation for InstanceAdd {
         all.extend([pool, named].map(|op| (examples::networked(), examples::context(), op)));
         let shared = examples::instance_add(DiskTemplate::SharedFile, None);
         all.push((examples::cluster(), examples::context(), shared));
-        all.extend(device_examples().map(|(cluster, op)| (cluster, examples::context(), op)));
+        all.extend(
+            device_examples()
+                .into_iter()
+                .chain(examples::clones())
+                .map(|(cluster, op)| (cluster, examples::context(), op)),
+        );
         all
     }
 }

@@ -21,7 +21,6 @@ use crate::{
         plan_parts, volumes,
     },
     params::Params,
-    tags::Tags,
     text,
 };
 
@@ -251,11 +250,6 @@ impl ImportSource {
         nic.ip.filter(|_| !self.omitted.ip).map(|ip| ip.to_canonical())
     }
 
-    /// Returns the exported tags, unless the user left them out or asked for others.
-    pub(super) fn tags<'a>(&self, requested: &'a Tags, export: &'a Export) -> &'a Tags {
-        if self.omitted.tags || *requested != Tags::default() { requested } else { &export.tags }
-    }
-
     /// Adds the locks on the export, and on the networks and addresses that are exported or `requested`.
     pub(super) fn lock(&self, locks: Locks, requested: &[NicSettings]) -> Locks {
         let networks: Vec<&NetworkName> =
@@ -311,13 +305,17 @@ pub(super) fn restore_hardware(cluster: &Cluster, instance: &mut Instance, expor
 pub(super) fn restore_disks(
     op: &InstanceAdd,
     draft: &mut Draft<'_>,
-    export: &Export,
+    (export, requested): (&Export, &[DiskSettings]),
     state: CopyState,
 ) -> Result<(), Refusal> {
+    let (name, is_clone) = (&export.instance, op.clone_of.is_some());
+    let origin = if is_clone { name.to_string() } else { format!("the export of {name}") };
+    let (action, image_of) =
+        if is_clone { ("a clone", "the source's disk") } else { ("an import", "the export's image") };
     if !op.template.has_disks() && !export.disks.is_empty() {
-        let (template, name) = (op.template.as_str(), &export.instance);
+        let template = op.template.as_str();
         return Err(Refusal(format!(
-            "the disk template {template} has no disks, but the export of {name} has: choose another template"
+            "the disk template {template} has no disks, but {origin} has: choose another template"
         )));
     }
     for (index, saved) in export.disks.iter().enumerate() {
@@ -325,19 +323,17 @@ pub(super) fn restore_disks(
             draft.add_firmware_store(state)?;
             continue;
         }
-        let requested = op.disks.get(index).cloned().unwrap_or_default();
+        let requested = requested.get(index).cloned().unwrap_or_default();
         if let Some(id) = &requested.volume.adopt {
             return Err(Refusal(format!(
-                "an import would overwrite volume {id}: omit adopt= for disk {index}"
+                "{action} would overwrite volume {id}: omit adopt= for disk {index}"
             )));
         }
         let size_mib = requested.size_mib.unwrap_or(saved.size_mib);
         if size_mib < saved.size_mib {
             let label = saved.name.as_ref().map_or_else(|| index.to_string(), ToString::to_string);
             let (size, image) = (text::size(size_mib), text::size(saved.size_mib));
-            return Err(Refusal(format!(
-                "disk {label} of {size} is too small for the export's image of {image}"
-            )));
+            return Err(Refusal(format!("disk {label} of {size} is too small for {image_of} of {image}")));
         }
         let settings = DiskSettings {
             size_mib: Some(size_mib),

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 use crate::{
     calls::BackupCall,
     hooks::Env,
@@ -17,7 +19,7 @@ pub(crate) fn names<'a>(snapshots: impl IntoIterator<Item = &'a Arc<Snapshot>>) 
 }
 
 /// Returns the named snapshot. The name may be omitted if there is only one.
-pub(super) fn find<'a>(
+pub(crate) fn find<'a>(
     instance: &'a Instance,
     name: Option<&SnapshotName>,
 ) -> Result<&'a Arc<Snapshot>, Refusal> {
@@ -38,16 +40,16 @@ pub(super) fn hooks(given: CheckInput<'_>, instance: &InstanceName, snapshot: &S
         .with(Env::new().set("SNAPSHOT_NAME", snapshot.name.as_str()))
 }
 
-/// Adds a call that creates volumes on an instance's primary node, with their removal as its undo.
-pub(super) fn plan_copies(plan: Plan, instance: &Instance, call: BackupCall) -> Plan {
-    let (node, copies) = (&instance.primary, call.copies().to_vec());
+/// Adds a call that creates volumes on a node, with their removal as its undo.
+pub(crate) fn plan_copies(plan: Plan, node: &NodeName, instance: Uuid, call: BackupCall) -> Plan {
+    let copies = call.copies().to_vec();
     if copies.is_empty() {
         return plan;
     }
     let plan = copies.iter().fold(plan, |plan, copy| volumes::plan_check_pool(plan, node, &copy.to.pool));
     plan.step(
         plan_parts::backup(node, call),
-        plan_parts::backup(node, BackupCall::Discard { instance: instance.uuid, copies }),
+        plan_parts::backup(node, BackupCall::Discard { instance, copies }),
     )
 }
 

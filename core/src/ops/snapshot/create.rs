@@ -129,7 +129,8 @@ impl Operation for SnapshotCreate {
         after.snapshots.push(Arc::new(snapshot.clone()));
         common::plan_copies(
             Plan::new(),
-            &after,
+            &after.primary,
+            after.uuid,
             BackupCall::Snapshot { instance: after.uuid, snapshot: snapshot.uuid, copies },
         )
         .edit(Edit::InstancePut { instance: Box::new(after) })

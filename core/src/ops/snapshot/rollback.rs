@@ -171,7 +171,12 @@ impl Operation for SnapshotRollback {
                 plan = volumes::plan_create(plan, primary, &disk.volume, disk.size_mib).harmless(copy);
             }
         }
-        plan = common::plan_copies(plan, after, BackupCall::Restore { instance: after.uuid, copies });
+        plan = common::plan_copies(
+            plan,
+            primary,
+            after.uuid,
+            BackupCall::Restore { instance: after.uuid, copies },
+        );
         plan = mirroring::plan_added(plan, cluster, after, &mirroring::copies(after, |_| true));
         plan = mirroring::plan_removed(plan, cluster, before, &mirroring::copies(before, |_| true));
         let removals = before.disks.iter().map(|disk| volumes::remove(primary, &disk.volume));

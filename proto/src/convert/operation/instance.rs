@@ -4,11 +4,12 @@ use std::collections::HashMap;
 
 use muster_core::{
     devices::{DeviceChange, DeviceRef, DiskSettings, NicSettings},
+    disk_template::DiskTemplate,
     names::NetworkName,
     node_access::FilePath,
     ops::{
-        Change, DISK_MIB_MAX, ImportSource, InstanceAdd, InstanceModify, InstanceMove, InstanceMultiAlloc,
-        InstanceStart, IpChange, Omitted, OsModify,
+        Change, CloneSource, DISK_MIB_MAX, ImportSource, InstanceAdd, InstanceModify, InstanceMove,
+        InstanceMultiAlloc, InstanceStart, IpChange, Omitted, OsModify,
     },
     params::{BeParams, ParamChange},
 };
@@ -62,6 +63,13 @@ fn is_short(nic: &NicSettings) -> bool {
     short_nic(nic.ip, nic.network.clone()).1.as_ref() == Some(nic)
 }
 
+fn clone_source(wire: v1::CloneSource, keeps_storage: bool) -> Result<CloneSource, WireError> {
+    let instance = Field::read("clone_of.instance", wire.instance)?;
+    let source = CloneSource::new(instance, Field::read("clone_of.snapshot", wire.snapshot)?, keeps_storage);
+    let omitted = Omitted { network: wire.omit_network, ip: wire.omit_ip, tags: wire.omit_tags };
+    Ok(CloneSource { omitted, ..source })
+}
+
 fn import_source(wire: v1::ImportSource) -> Result<ImportSource, WireError> {
     let node = fields::node("source.node", &wire.node)?;
     let export = match fields::uuid("source.export", &wire.export) {
@@ -82,7 +90,13 @@ fn import_source(wire: v1::ImportSource) -> Result<ImportSource, WireError> {
 impl Message for InstanceAdd {
     type Wire = v1::InstanceAdd;
     fn read(wire: v1::InstanceAdd) -> Result<Self, WireError> {
-        let template = Field::read("disk_template", wire.disk_template)?;
+        // The master replaces this template once it has found the source.
+        let keeps_storage = wire.clone_of.is_some() && wire.disk_template.is_empty();
+        let template = if keeps_storage {
+            DiskTemplate::File
+        } else {
+            Field::read("disk_template", wire.disk_template)?
+        };
         let sda = short_size("disk_size_mib", wire.disk_size_mib)?;
         let sdb = short_size("swap_size_mib", wire.swap_size_mib)?;
         let disk_field = if sda.is_some() { "disk_size_mib" } else { "swap_size_mib" };
@@ -116,6 +130,7 @@ impl Message for InstanceAdd {
             no_wait_for_sync: wire.no_wait_for_sync,
             tags: Field::read("tags", wire.tags)?,
             source: wire.source.map(import_source).transpose()?,
+            clone_of: wire.clone_of.map(|it| clone_source(it, keeps_storage)).transpose()?,
             placement: Field::read("placement", wire.placement)?,
         })
     }
@@ -128,12 +143,13 @@ impl Message for InstanceAdd {
         let clears =
             |nic: &NicSettings| nic.ip == Some(IpChange::Clear) || nic.network == Some(Change::Clear);
         let nic = op.nics.first().filter(|nic| op.nics.len() == 1 && is_short(nic) && !clears(nic));
+        let keeps_storage = op.clone_of.as_ref().is_some_and(|it| it.keeps_storage);
         v1::InstanceAdd {
             name: op.name.write(),
             primary: op.primary.write().unwrap_or_default(),
             placement: op.placement.write(),
             secondary: op.secondary.write(),
-            disk_template: op.template.write(),
+            disk_template: if keeps_storage { String::new() } else { op.template.write() },
             pool: op.pool.write(),
             disk_size_mib,
             swap_size_mib,
@@ -166,6 +182,13 @@ impl Message for InstanceAdd {
                 omit_ip: source.omitted.ip,
                 omit_tags: source.omitted.tags,
             }),
+            clone_of: op.clone_of.map(|source| v1::CloneSource {
+                instance: source.instance.write(),
+                snapshot: source.snapshot.write(),
+                omit_network: source.omitted.network,
+                omit_ip: source.omitted.ip,
+                omit_tags: source.omitted.tags,
+            }),
         }
     }
 }
@@ -186,8 +209,9 @@ impl Message for InstanceMultiAlloc {
         }
         let instances: Vec<InstanceAdd> =
             wire.instances.into_iter().map(Message::read).collect::<Result<_, _>>()?;
-        if let Some(add) = instances.iter().find(|add| add.source.is_some()) {
-            let right = "a batch cannot import instances: use gnt-backup import";
+        if let Some(add) = instances.iter().find(|add| add.source.is_some() || add.clone_of.is_some()) {
+            let right =
+                "a batch cannot import or clone instances: use gnt-backup import or gnt-instance clone";
             return Err(WireError::wrong("instances", add.name.as_str(), right));
         }
         Ok(Self::new(instances))

@@ -12,10 +12,10 @@ use muster_core::{
     model::{Cluster, Instance, Node},
     names::{InstanceName, NodeName, OsName},
     ops::{
-        BackupExport, BackupRemove, ClusterModify, DefaultsChange, DiskGrow, DisksReplace, EvacuationScope,
-        ImportSource, InstanceAdd, InstanceFailover, InstanceMove, InstanceReboot, InstanceReinstall,
-        InstanceRemove, InstanceRename, InstanceShutdown, InstanceStart, IpChange, MirrorAdd, MirrorRemove,
-        NodeAdd, NodeEvacuate, NodeModify, NodeRemove, Op, PendingNode, RebootKind,
+        BackupExport, BackupRemove, CloneSource, ClusterModify, DefaultsChange, DiskGrow, DisksReplace,
+        EvacuationScope, ImportSource, InstanceAdd, InstanceFailover, InstanceMove, InstanceReboot,
+        InstanceReinstall, InstanceRemove, InstanceRename, InstanceShutdown, InstanceStart, IpChange,
+        MirrorAdd, MirrorRemove, NodeAdd, NodeEvacuate, NodeModify, NodeRemove, Op, PendingNode, RebootKind,
     },
     params::ParamChange,
     tags::Tags,
@@ -222,7 +222,7 @@ impl Simulation {
         let mut nics = vec![NicSettings { ip, ..NicSettings::default() }];
         nics.extend(random.permille(200).then(NicSettings::default));
         let sdb_mib = (has_disks && random.permille(300)).then_some(64);
-        InstanceAdd {
+        let add = InstanceAdd {
             name: any_name(random),
             primary: Some(primary),
             secondary: (template == DiskTemplate::Mirror).then_some(secondary),
@@ -241,11 +241,21 @@ impl Simulation {
             no_wait_for_sync: false,
             tags: Tags::default(),
             source,
+            clone_of: None,
             cloud_init: Default::default(),
             os_params_private: Default::default(),
             os_params_secret: Default::default(),
             placement: Default::default(),
             pool: None,
+        };
+        match self.any_instance(cluster).filter(|_| add.source.is_none() && self.context.random.permille(200))
+        {
+            Some(original) => {
+                let snapshot = original.snapshots.first().map(|it| it.name.clone());
+                let clone_of = Some(CloneSource::new(original.name, snapshot, false));
+                InstanceAdd { clone_of, os: None, disks: Vec::new(), ..add }
+            }
+            None => add,
         }
     }
 
