@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand};
 use muster_core::{
     devices::DeviceRef,
-    names::{InstanceName, NodeName, OsName},
+    names::{InstanceName, NodeName, OsName, SnapshotName},
     storage::PoolName,
 };
 
@@ -70,6 +70,28 @@ pub(crate) enum InstanceOperation {
         no_install: bool,
         #[command(flatten)]
         secret: SecretOsFlag,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Create an instance as a copy of another, which may be running, or of one of its snapshots
+    ///
+    /// The clone gets the source's disks, parameters and tags, but its own UUID, addresses and cloud-init identity. --disk and
+    /// --net override the device at their index. Without -t and --pool, it gets the source's template and pools.
+    #[command(after_help = r"Examples:
+  gnt-instance clone web1 web2
+  gnt-instance clone --snapshot golden -n node2 --disk 0:size=50G web1 web3")]
+    Clone {
+        /// The instance to copy
+        #[arg(value_parser = values::instance)]
+        source: InstanceName,
+        #[command(flatten)]
+        new: Box<NewInstance>,
+        /// Copy this snapshot of the source instead
+        #[arg(long, value_name = "SNAPSHOT", value_parser = super::snapshot::name)]
+        snapshot: Option<SnapshotName>,
+        /// Do not copy the source's tags
+        #[arg(long, conflicts_with = "tags")]
+        no_tags: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -66,6 +66,6 @@ pub(crate) enum SnapshotVerb {
     },
 }
 
-fn name(text: &str) -> Result<SnapshotName, String> {
+pub(super) fn name(text: &str) -> Result<SnapshotName, String> {
     SnapshotName::parse(text).map_err(|error| error.why().to_owned())
 }

@@ -4,7 +4,9 @@ use muster_core::{
     devices::{DeviceChange, DeviceRef, DeviceSettings, DiskSettings, NicSettings, parse_indexed},
     disk_template::DiskTemplate,
     names::OsName,
-    ops::{Change, Hotplug, ImportSource, InstanceAdd, InstanceModify, InstanceReinstall, IpChange},
+    ops::{
+        Change, CloneSource, Hotplug, ImportSource, InstanceAdd, InstanceModify, InstanceReinstall, IpChange,
+    },
     params::{BeParams, ParamChange, ParamError, SecretOsParams},
 };
 
@@ -139,6 +141,13 @@ pub(super) fn import(
     source.omitted.network = new.parameters.network == Some(Change::Clear);
     source.omitted.ip = new.parameters.ip == Some(IpChange::Clear);
     Ok(InstanceAdd { source: Some(source), ..new_instance(new, os)? })
+}
+
+/// Builds the operation of `gnt-instance clone`. Values that are not given come from the source.
+pub(super) fn clone(new: NewInstance, mut source: CloneSource) -> Result<InstanceAdd, Failure> {
+    source.omitted.network = new.parameters.network == Some(Change::Clear);
+    source.omitted.ip = new.parameters.ip == Some(IpChange::Clear);
+    Ok(InstanceAdd { clone_of: Some(source), ..new_instance(new, None)? })
 }
 
 /// Builds the operation of `gnt-instance reinstall`.

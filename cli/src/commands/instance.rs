@@ -8,8 +8,9 @@ use muster_core::{
     devices::DeviceChange,
     names::{InstanceName, NodeName},
     ops::{
-        DiskGrow, DisksActivate, DisksDeactivate, DisksRecreate, DisksReplace, InstanceAdd, InstanceFailover,
-        InstanceMigrate, InstanceMove, InstanceRemove, InstanceRename, MirrorAdd, MirrorRemove, MirrorsSync,
+        CloneSource, DiskGrow, DisksActivate, DisksDeactivate, DisksRecreate, DisksReplace, InstanceAdd,
+        InstanceFailover, InstanceMigrate, InstanceMove, InstanceRemove, InstanceRename, MirrorAdd,
+        MirrorRemove, MirrorsSync,
     },
 };
 use muster_proto::v1::ListInstancesRequest;
@@ -46,7 +47,8 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Res
                 check_all_exist(connection, changes.names.clone()).await?;
             }
             operation::carry_out(connection, batch).await?;
-            if let InstanceOperation::Add { new, operation, .. } = verb
+            if let InstanceOperation::Add { new, operation, .. }
+            | InstanceOperation::Clone { new, operation, .. } = verb
                 && !(operation.submit || operation.dry_run || operation.json)
             {
                 add::print_next_steps(connection, &new.name).await;
@@ -98,6 +100,11 @@ fn next(target: &Option<NodeName>) -> String {
 
 fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
     Ok(match verb {
+        InstanceOperation::Clone { source, new, snapshot, no_tags, operation } => {
+            let mut source = CloneSource::new(source, snapshot, new.disk_template.is_none());
+            source.omitted.tags = no_tags;
+            OperationBatch::one(hardware::clone(*new, source)?, operation)
+        }
         InstanceOperation::Add { new, os, no_install, secret, operation } => {
             let os_params_secret = secret.params()?;
             let (add, is_open) = hardware::add(*new, os)?;
