@@ -1,4 +1,4 @@
-//! The actions on snapshots, backups and backup schedules.
+//! The actions on snapshots, clones, backups and backup schedules.
 
 use muster_core::ops::{self, Operation as _};
 use muster_proto::v1::{self, operation::Operation};
@@ -15,6 +15,7 @@ use crate::{
 
 pub(crate) const ALL: &[&Action] = &[
     &SNAPSHOT,
+    &CLONE,
     &ROLL_BACK,
     &REMOVE_SNAPSHOT,
     &BACK_UP,
@@ -61,6 +62,32 @@ pub(crate) const SNAPSHOT: Action = Action {
     fields: &[optional("name", "Name", "By default the time in UTC", Kind::Text)],
     operation: |instance, form| {
         Ok(Operation::SnapshotCreate(v1::SnapshotCreate { instance, name: form.text("name") }))
+    },
+};
+
+pub(crate) const CLONE: Action = Action {
+    scope: Scope::Object(Tab::INSTANCES),
+    name: "clone",
+    title: "Clone",
+    about: "Creates and starts a copy with its own addresses and cloud-init identity. The source keeps running.",
+    is_harsh: false,
+    row: &ops::InstanceAdd::ROW,
+    fields: &[
+        required("name", "Name of the new instance", "", Kind::Text),
+        optional("snapshot", "Snapshot", "Leave empty to copy the instance as it is now", Kind::Text),
+        PRIMARY,
+    ],
+    operation: |instance, form| {
+        Ok(Operation::InstanceAdd(v1::InstanceAdd {
+            name: form.value("name").to_owned(),
+            primary: form.value("primary").to_owned(),
+            clone_of: Some(v1::CloneSource {
+                instance,
+                snapshot: form.text("snapshot"),
+                ..Default::default()
+            }),
+            ..Default::default()
+        }))
     },
 };
 

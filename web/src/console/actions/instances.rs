@@ -9,7 +9,7 @@ use muster_proto::v1::{self, operation::Operation};
 
 use super::{
     action::{Action, Scope},
-    backups::{BACK_UP, SNAPSHOT},
+    backups::{BACK_UP, CLONE, SNAPSHOT},
     forms::{
         BACKEND, CONFIRM, COPY_DISKS, FENCED, Field, HYPERVISOR, Kind, SIZE_HINT, Suggest, optional, required,
     },
@@ -36,7 +36,7 @@ pub(crate) fn offered(instance: &v1::InstanceInfo) -> Vec<&'static Action> {
     actions.extend(can_fail_over(instance).then_some(&FAILOVER));
     actions.extend(is_reachable.then_some(&MODIFY));
     if is_reachable && !instance.disks.is_empty() {
-        actions.extend([&SNAPSHOT, &BACK_UP]);
+        actions.extend([&SNAPSHOT, &BACK_UP, &CLONE]);
     }
     actions.push(&ADD_TAGS);
     actions.sort_by_key(|action| action.is_harsh);

@@ -17,7 +17,7 @@ use crate::{
     console::{
         actions::{
             self,
-            backups::{REMOVE_SNAPSHOT, ROLL_BACK},
+            backups::{CLONE, REMOVE_SNAPSHOT, ROLL_BACK},
             instances::REMOVE_TAGS,
         },
         request::{PageRequest, encoded},
@@ -131,6 +131,7 @@ fn snapshots(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
         let which = &[("name", it.name.as_str())];
         let buttons = html! {
             @if !instance.admin_up { (ROLL_BACK.button_with(visit, &instance.name, ROLL_BACK.title, which)) }
+            (CLONE.button_with(visit, &instance.name, CLONE.title, &[("snapshot", &it.name)]))
             (REMOVE_SNAPSHOT.button_with(visit, &instance.name, "Remove", which))
         };
         [
