@@ -88,7 +88,7 @@ pub(crate) fn serve(cluster: &Cluster, instance: &Instance, copies: &[Replica]) 
     Some(Call::Node(node.clone(), NodeCall::Mirror(call)))
 }
 
-/// Serves replicas that hold earlier data of their disks, and offers their checksums.
+/// Serves replicas and offers their checksums, so that neither holes nor the data that they have already are sent.
 pub(crate) fn serve_for_resync(cluster: &Cluster, instance: &Instance, copies: &[Replica]) -> Option<Call> {
     let mut call = serve(cluster, instance, copies)?;
     if let Call::Node(_, NodeCall::Mirror(MirrorCall::Serve { resync, .. })) = &mut call {
@@ -398,7 +398,8 @@ pub(crate) fn plan_removed(plan: Plan, cluster: &Cluster, instance: &Instance, o
 /// Makes new copies hold what their disks hold, beside a guest that may compute.
 pub(crate) fn plan_fill(mut plan: Plan, cluster: &Cluster, instance: &Instance, new: &[Replica]) -> Plan {
     if follows_now(cluster, instance) {
-        let (serve, start) = (serve(cluster, instance, new), start(cluster, instance, new, Sync::Full, true));
+        let (serve, start) =
+            (serve_for_resync(cluster, instance, new), start(cluster, instance, new, Sync::Full, true));
         if let (Some(serve), Some(start)) = (serve, start) {
             plan = plan.harmless(serve).step(start, stop(instance, new));
         }
@@ -417,8 +418,13 @@ pub(crate) fn plan_empty(plan: Plan, cluster: &Cluster, instance: &Instance, new
         return plan_trust(plan, cluster, instance, new);
     }
     // A node refuses `Sync::Same` for a guest that is not paused.
-    let calls =
-        serve(cluster, instance, new).into_iter().chain(start(cluster, instance, new, Sync::Full, true));
+    let calls = serve_for_resync(cluster, instance, new).into_iter().chain(start(
+        cluster,
+        instance,
+        new,
+        Sync::Full,
+        true,
+    ));
     calls.fold(plan, |plan, call| plan.optional(call, set_all(instance, new, CopyState::Stale)))
 }
 
