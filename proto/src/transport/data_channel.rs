@@ -1,10 +1,15 @@
 //! TLS connections between two node daemons. Each authenticates the other by its data certificate, as their QEMU
 //! processes do.
 
-use std::{error::Error, path::Path, sync::Arc};
+use std::{
+    error::Error,
+    io::{Read, Write},
+    path::Path,
+    sync::Arc,
+};
 
 use rustls::{
-    ClientConfig, RootCertStore, ServerConfig,
+    ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection, StreamOwned,
     client::verify_server_name,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
     server::{ParsedCertificate, WebPkiClientVerifier},
@@ -17,13 +22,16 @@ use super::tls::provider;
 /// An authenticated connection to another node.
 pub type DataChannel = TlsStream<TcpStream>;
 
+/// The most that a server encrypts for one system call.
+const SEND_BYTES_MAX: usize = 256 * 1024;
+
 type Failure = Box<dyn Error + Send + Sync>;
 
 /// This node's data certificate, and the one node that may be at the other end. Callers limit the time of a handshake.
 pub struct DataPeer {
     name: ServerName<'static>,
-    client: TlsConnector,
-    server: TlsAcceptor,
+    client: Arc<ClientConfig>,
+    server: Arc<ServerConfig>,
 }
 
 impl DataPeer {
@@ -49,11 +57,7 @@ impl DataPeer {
                 WebPkiClientVerifier::builder_with_provider(roots, provider()).build()?,
             )
             .with_single_cert(chain, key)?;
-        Ok(DataPeer {
-            name: name.to_owned().try_into()?,
-            client: Arc::new(client).into(),
-            server: Arc::new(server).into(),
-        })
+        Ok(DataPeer { name: name.to_owned().try_into()?, client: Arc::new(client), server: Arc::new(server) })
     }
 
     /// Performs the client's handshake.
@@ -61,7 +65,7 @@ impl DataPeer {
     /// # Errors
     /// When it fails, or the server is not the peer.
     pub async fn connect(&self, stream: TcpStream) -> Result<DataChannel, Failure> {
-        Ok(self.client.connect(self.name.clone(), stream).await?.into())
+        Ok(TlsConnector::from(self.client.clone()).connect(self.name.clone(), stream).await?.into())
     }
 
     /// Performs the server's handshake.
@@ -69,11 +73,47 @@ impl DataPeer {
     /// # Errors
     /// When it fails, or the client is not the peer.
     pub async fn accept(&self, stream: TcpStream) -> Result<DataChannel, Failure> {
-        let stream = self.server.accept(stream).await?;
-        let certificate =
-            stream.get_ref().1.peer_certificates().and_then(<[_]>::first).ok_or("no client certificate")?;
-        verify_server_name(&ParsedCertificate::try_from(certificate)?, &self.name)?;
+        let stream = TlsAcceptor::from(self.server.clone()).accept(stream).await?;
+        self.check_client(stream.get_ref().1)?;
         Ok(stream.into())
+    }
+
+    fn check_client(&self, connection: &ServerConnection) -> Result<(), Failure> {
+        let certificate =
+            connection.peer_certificates().and_then(<[_]>::first).ok_or("no client certificate")?;
+        Ok(verify_server_name(&ParsedCertificate::try_from(certificate)?, &self.name)?)
+    }
+
+    /// Performs the client's handshake on a blocking stream.
+    ///
+    /// # Errors
+    /// As [`DataPeer::connect`].
+    pub fn connect_blocking<S: Read + Write>(
+        &self,
+        mut stream: S,
+    ) -> Result<impl Read + Write + use<S>, Failure> {
+        let mut connection = ClientConnection::new(self.client.clone(), self.name.clone())?;
+        while connection.is_handshaking() {
+            connection.complete_io(&mut stream)?;
+        }
+        Ok(StreamOwned::new(connection, stream))
+    }
+
+    /// Performs the server's handshake on a blocking stream.
+    ///
+    /// # Errors
+    /// As [`DataPeer::accept`].
+    pub fn accept_blocking<S: Read + Write>(
+        &self,
+        mut stream: S,
+    ) -> Result<impl Read + Write + use<S>, Failure> {
+        let mut connection = ServerConnection::new(self.server.clone())?;
+        connection.set_buffer_limit(Some(SEND_BYTES_MAX));
+        while connection.is_handshaking() {
+            connection.complete_io(&mut stream)?;
+        }
+        self.check_client(&connection)?;
+        Ok(StreamOwned::new(connection, stream))
     }
 }
 

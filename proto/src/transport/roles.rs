@@ -269,6 +269,8 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.NodeImageService/SendImage", Roles::MASTER),
     ("/muster.v1.NodeImageService/CheckImage", Roles::MASTER),
     ("/muster.v1.NodeImageService/DeleteImage", Roles::MASTER),
+    ("/muster.v1.TransferService/Offer", Roles::MASTER),
+    ("/muster.v1.TransferService/Pull", Roles::MASTER),
     ("/muster.v1.NodeCommandService/Run", Roles::MASTER),
     ("/muster.v1.NodeCommandService/PutFile", Roles::MASTER),
 ];
