@@ -25,6 +25,7 @@ pub mod reload;
 mod spawn;
 pub mod systemd;
 pub mod tasks;
+mod throttle;
 mod unexecutable;
 mod user_file;
 mod version;
@@ -57,6 +58,7 @@ pub use self::{
     },
     refusals::log_refusal,
     spawn::{Exit, Fork, PreparedProcess, Process, Program, exited, fork, prepare_process, spawn},
+    throttle::Throttle,
     unexecutable::{check_interpreter, env_program, reason as why_not_executable},
     user_file::{CONFIG_BYTES_MAX, Line, PEM_BYTES_MAX, UserFile, UserFileError},
     version::{VERSION, is_older_release},

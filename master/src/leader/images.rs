@@ -71,7 +71,7 @@ pub(super) async fn fetch(
     for source in sources {
         let name = source.name();
         match copy_image_file(job, image, &source, &target, progress).await {
-            Ok(()) => return Ok(Output { warnings, ..Output::default() }),
+            Ok(more) => return Ok(Output { warnings: [warnings, more].concat(), ..Output::default() }),
             Err(CopyFailure::Target(error)) => return Err(failed(error)),
             Err(CopyFailure::Source(error)) => causes.push(format!("{name}: {error}")),
             Err(CopyFailure::Damaged) => match source.check_image(job, image).await {

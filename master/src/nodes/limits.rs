@@ -38,6 +38,8 @@ pub struct Limits {
     pub unary: Duration,
     /// The end of a job's runs, with all connecting and one repeat: who waits for it has an answer within this.
     pub end_job: Duration,
+    /// A disk copy that has begun waits so long for a node, or for the network between its nodes.
+    pub outage: Duration,
     /// The shortest and longest pause of the watch between attempts to reach a node.
     pub watch_pause: (Duration, Duration),
 }
@@ -58,6 +60,7 @@ impl Default for Limits {
             facts: Duration::from_secs(3),
             unary: Duration::from_secs(15),
             end_job: Duration::from_secs(20),
+            outage: Duration::from_secs(30),
             watch_pause: (Duration::from_secs(1), Duration::from_secs(10)),
         }
     }

@@ -21,6 +21,7 @@ use muster_proto::{
     v1::{
         self, agent_service_client::AgentServiceClient, hook_service_client::HookServiceClient,
         node_command_service_client::NodeCommandServiceClient, node_service_client::NodeServiceClient,
+        transfer_service_client::TransferServiceClient,
     },
 };
 use tokio::time::{sleep, timeout};
@@ -113,6 +114,10 @@ impl Link {
 
     pub(super) fn commands(&self) -> NodeCommandServiceClient<PacedChannel> {
         NodeCommandServiceClient::new(self.channel.clone())
+    }
+
+    pub(super) fn transfers(&self) -> TransferServiceClient<PacedChannel> {
+        TransferServiceClient::new(self.channel.clone())
     }
 
     /// Notes that the daemon has just answered.

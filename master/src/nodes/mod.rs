@@ -41,9 +41,11 @@ mod read_to_end;
 mod recovery;
 mod registry;
 mod rehearse;
+mod relay;
 mod script;
 mod shared;
 pub(crate) mod stale_master;
+mod transfer;
 mod watch;
 
 #[cfg(test)]

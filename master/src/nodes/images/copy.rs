@@ -1,11 +1,13 @@
-//! Copies an uploaded image from one node to another through this master. The receiver verifies the digest.
+//! Copies an uploaded image from one node to another: directly if they can, and else through this master.
+//! The receiver verifies the digest.
 
 use muster_core::os_image::OsImage;
+use muster_host::Throttle;
 use muster_proto::{
     progress::percent,
-    v1::{self, store_image_start::Target},
+    v1::{self, store_image_start::Target, transfer_end::End},
 };
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tonic::{Code, Streaming};
 
 use super::{
@@ -16,16 +18,8 @@ use crate::nodes::{
     client::NodeClient,
     error::CallError,
     execute::{OnProgress, Progress, ReportPace},
+    transfer::{CopyFailure, Transfer, Transferred},
 };
-
-/// The side on which a copy failed.
-#[derive(Debug)]
-pub(crate) enum CopyFailure {
-    Source(CallError),
-    /// The data that the source sent is not the image.
-    Damaged,
-    Target(CallError),
-}
 
 impl CopyFailure {
     fn of_target(error: CallError) -> Self {
@@ -45,7 +39,28 @@ async fn next_chunk(
     chunk.map_err(|status| from.image_error(&status))
 }
 
+/// Copies the file, and returns warnings.
 pub(crate) async fn copy_image_file(
+    job: u64,
+    image: &OsImage,
+    from: &NodeClient,
+    to: &NodeClient,
+    on_progress: &OnProgress,
+) -> Result<Vec<String>, CopyFailure> {
+    let end = v1::TransferEnd { end: Some(End::OsImage(image.clone().into())), pools: Vec::new() };
+    let name = format!("{} {}", from.name(), image.uuid);
+    let (length_max, report) = (None, Some(on_progress));
+    let transfer =
+        Transfer { job, name, from: (from, end.clone()), to: (to, end), length_max, on_progress: report };
+    match transfer.run().await? {
+        Transferred::Done { warnings } => Ok(warnings),
+        Transferred::NeedsRelay(warning) => {
+            relay(job, image, from, to, on_progress).await.map(|()| vec![warning])
+        }
+    }
+}
+
+async fn relay(
     job: u64,
     image: &OsImage,
     from: &NodeClient,
@@ -58,6 +73,7 @@ pub(crate) async fn copy_image_file(
     let sink = ImageSink::open(to, job, Target::Image(image.clone().into()), UploadChecks::default());
     let mut sink = sink.await.map_err(CopyFailure::Target)?;
     let (total, mut done, mut pace) = (image.content.file_bytes, 0_u64, ReportPace::default());
+    let mut throttle = Throttle::new(from.inner.shared.settings.view.copy_bandwidth(job));
     loop {
         let chunk = match next_chunk(from, &mut chunks).await {
             Ok(Some(chunk)) => chunk,
@@ -69,6 +85,9 @@ pub(crate) async fn copy_image_file(
         };
         // The receiver refuses empty chunks and excess data, which bounds this loop.
         done = done.saturating_add(chunk.file_bytes());
+        if let Some(pause) = throttle.charge(chunk.data.len()) {
+            sleep(pause).await;
+        }
         sink.write(chunk).await.map_err(CopyFailure::of_target)?;
         let percent = percent(done, total);
         if pace.is_due(percent) {

@@ -17,9 +17,10 @@ use tonic::{Code, Response, Status, transport::Channel};
 use uuid::Uuid;
 
 pub(crate) use self::{
-    copy::{CopyFailure, copy_image_file},
+    copy::copy_image_file,
     upload::{ImageSink, UploadChecks},
 };
+pub(crate) use super::transfer::CopyFailure;
 use super::{
     client::{Attempts, NodeClient},
     error::CallError,

@@ -11,7 +11,7 @@ use tonic::Status;
 use uuid::Uuid;
 
 use super::{
-    super::{NodeClient, OnProgress, copy::copy_image},
+    super::{NodeClient, OnProgress, relay::relay_image},
     fixture::{name, patient, registry, within},
     server::{Serving, TestNode},
 };
@@ -41,7 +41,7 @@ impl Pair {
         let image = Image::Disk { disk: Uuid::nil().into() };
         let export = Image::Export { export: Uuid::nil(), name: "sda.raw".to_owned() };
         let from = (&image, Some(DISK_MIB));
-        within(copy_image(17, &self.clients.0, from, &self.clients.1, &export, on_progress)).await
+        within(relay_image(17, &self.clients.0, from, &self.clients.1, &export, on_progress)).await
     }
 }
 

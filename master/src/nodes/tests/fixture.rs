@@ -45,6 +45,7 @@ pub(super) fn short() -> Limits {
         facts: Duration::from_millis(300),
         unary: Duration::from_secs(2),
         end_job: Duration::from_secs(10),
+        outage: Duration::from_millis(300),
         watch_pause: (Duration::from_millis(50), Duration::from_millis(200)),
     }
 }
