@@ -71,7 +71,7 @@ fn dispatch(
     pools: &PoolSet,
     task: Task<'_>,
 ) -> Result<Output, String> {
-    let Task { tell, cancel } = task;
+    let Task { tell, cancel, .. } = task;
     match call {
         NodeCall::DiskCreate { size_mib, .. } => create(on, &call.volumes()[0], *size_mib, task),
         NodeCall::DiskRemove { disk } => remove(on, disk),
@@ -152,14 +152,14 @@ fn install(
     guest: &GuestSpec,
     context: &OsContext,
     reinstall: bool,
-    Task { tell, cancel }: Task<'_>,
+    task: Task<'_>,
 ) -> Result<Output, String> {
     prepare_writes(on, guest)?;
     let Some(dumps) = &context.dumps else {
-        return on.oses.create(guest, context, reinstall, &on.disks, tell, cancel).map(warned);
+        return on.oses.create(guest, context, reinstall, &on.disks, task).map(warned);
     };
     let files = backup::external::open_dumps(dumps).map_err(|error| error_chain(&error))?;
-    let imported = on.oses.definitions.import(guest, context, &files, &on.disks, cancel);
+    let imported = on.oses.definitions.import(guest, context, &files, &on.disks, task.cancel);
     imported.map(warned).map_err(|error| error_chain(&error))
 }
 

@@ -16,6 +16,8 @@ use crate::hypervisor::{CaptureRequest, Captured, CapturedDisk, HypervisorError,
 
 #[derive(Debug)]
 pub(crate) struct Capture {
+    /// Tells it from every other capture of the instance.
+    pub(crate) id: Uuid,
     pub(crate) instance: Uuid,
     pub(crate) needs_baselines: bool,
     /// `None` if no guest writes to the volumes.
@@ -33,6 +35,7 @@ pub(crate) struct ActiveCaptures(Mutex<BTreeMap<Uuid, Arc<Capture>>>);
 impl ActiveCaptures {
     pub(crate) fn insert(&self, request: &CaptureRequest<'_>, live: Option<Captured>) -> Arc<Capture> {
         let capture = Arc::new(Capture {
+            id: Uuid::new_v4(),
             instance: request.instance,
             needs_baselines: request.since.is_some(),
             live: live.map(Mutex::new),

@@ -1,26 +1,33 @@
 //! Reads and writes sparse disk images as streams of data that omit the holes.
 
-use std::{fs::File, io, ops::ControlFlow, os::unix::fs::FileExt};
+use std::{
+    fs::File,
+    io,
+    ops::{ControlFlow, Range},
+    os::unix::fs::FileExt,
+};
 
-use rustix::{fs::SeekFrom, io::Errno};
+use muster_proto::file_chunks::BLOCK_BYTES;
+use rustix::{
+    fs::{FallocateFlags, SeekFrom, fallocate},
+    io::Errno,
+};
+
+use crate::{
+    cancel::ENDED,
+    page_cache::{self, WriteBehind},
+    sparse::SparseFile,
+    storage::{MIB, Space, StorageError},
+};
 
 /// The longest piece of an image in one message, in bytes: a quarter of a message's bound.
 pub(crate) const CHUNK_BYTES_MAX: usize = 1024 * 1024;
 
-/// Hands all data of a file's first `length` bytes to `piece`, in order and in pieces of at most
-/// [`CHUNK_BYTES_MAX`]; stops when it asks for that. What is left out reads as zeros.
-///
-/// # Errors
-/// When the file can't be read, or is shorter than `length`.
-pub(crate) fn read_data(
-    file: &File,
-    length: u64,
-    piece: impl FnMut(u64, Vec<u8>) -> ControlFlow<()>,
-) -> io::Result<()> {
-    read_data_from(file, 0, length, piece)
-}
+/// The most that is cleared between two chances to cancel.
+const CLEAR_BYTES_MAX: u64 = 256 * MIB;
 
-/// As [`read_data`], from a place on.
+/// Hands all data of a file from `from` to `length` to `piece`, in order and in pieces of at most [`CHUNK_BYTES_MAX`]; stops
+/// when it asks for that. What is left out reads as zeros.
 ///
 /// # Errors
 /// When the file can't be read, or is shorter than `length`.
@@ -65,6 +72,19 @@ pub(crate) fn is_zero(data: &[u8]) -> bool {
     data.chunks(ZEROS.len()).all(|chunk| *chunk == ZEROS[..chunk.len()])
 }
 
+/// Returns the parts of `data` that are not zero, each with its offset, given that `data` starts at `offset`.
+pub(crate) fn data_runs(offset: u64, data: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
+    let mut position = 0;
+    std::iter::from_fn(move || {
+        let span = |from: usize, zero: bool| -> usize {
+            data[from..].chunks(BLOCK_BYTES).take_while(|block| is_zero(block) == zero).map(<[u8]>::len).sum()
+        };
+        let start = position + span(position, true);
+        position = start + span(start, false);
+        (start < position).then(|| (offset + bytes_u64(start), &data[start..position]))
+    })
+}
+
 pub(crate) fn bytes_u64(size: usize) -> u64 {
     u64::try_from(size).expect("usize fits into u64 on all our platforms")
 }
@@ -82,25 +102,24 @@ pub(crate) enum ImageError {
     /// The image is larger than the disk.
     #[error("an image of {length} bytes does not fit on a disk of {disk} bytes")]
     TooLong { length: u64, disk: u64 },
+    /// The file system is down to its reserve.
+    #[error(transparent)]
+    Full(StorageError),
+    #[error("{ENDED}")]
+    Cancelled,
     /// The file can't be written.
     #[error("could not write the image")]
     Write(#[source] io::Error),
 }
 
-/// A writer that assembles one image from its pieces in order, preserving holes.
+/// A writer that assembles one image from its pieces in order. Their blocks of zeros become holes.
 #[derive(Debug)]
 pub(crate) struct ImageWriter {
-    file: File,
+    target: SparseFile,
     length: u64,
     position: u64,
     written: u64,
-}
-
-/// The result of writing an image.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Written {
-    /// Bytes of data, holes not counted.
-    pub bytes: u64,
+    behind: WriteBehind,
 }
 
 /// The kind of file that an image is written to.
@@ -114,23 +133,30 @@ pub(crate) enum Target {
 
 impl ImageWriter {
     /// Begins an image of `length` bytes. All that the file held before is gone, so that a repeat after a broken
-    /// attempt gives the same.
+    /// attempt gives the same. That may take long, and goes on while `proceed` returns true.
     ///
     /// # Errors
     /// When the image does not fit or the file can't be changed.
-    pub(crate) fn begin(file: File, target: Target, length: u64) -> Result<Self, ImageError> {
-        let whole = match target {
-            Target::File => length,
-            Target::Disk(length) => length,
-        };
-        if length > whole {
-            return Err(ImageError::TooLong { length, disk: whole });
+    pub(crate) fn begin(
+        mut target: SparseFile,
+        kind: Target,
+        length: u64,
+        proceed: &mut dyn FnMut() -> bool,
+    ) -> Result<Self, ImageError> {
+        match kind {
+            Target::Disk(disk) if length > disk => return Err(ImageError::TooLong { length, disk }),
+            Target::Disk(disk) => clear(&mut target, disk, proceed)?,
+            Target::File => [0, length]
+                .into_iter()
+                .try_for_each(|it| target.file().set_len(it))
+                .map_err(ImageError::Write)?,
         }
-        if let Target::File = target {
-            file.set_len(length).map_err(ImageError::Write)?;
-        }
-        clear(&file, whole).map_err(ImageError::Write)?;
-        Ok(Self { file, length, position: 0, written: 0 })
+        Ok(Self::resume(target, length, 0))
+    }
+
+    /// Continues an image of which everything before `position` was flushed. What follows must get the same data again.
+    pub(crate) fn resume(target: SparseFile, length: u64, position: u64) -> Self {
+        Self { target, length, position, written: 0, behind: WriteBehind::default() }
     }
 
     /// Writes a piece at its place, which must not lie before the end of the last one.
@@ -147,45 +173,71 @@ impl ImageWriter {
         }
         // A sender that doesn't know its holes sends zeros: they need no place here.
         if !is_zero(data) {
-            self.file.write_all_at(data, offset).map_err(ImageError::Write)?;
-            self.written += bytes_u64(data.len());
+            let (file, bytes) = (self.target.file(), bytes_u64(data.len()));
+            if self.written == 0 || self.written / MIB != (self.written + bytes) / MIB {
+                Space::check_reserve_for(file).map_err(ImageError::Full)?;
+            }
+            data_runs(offset, data)
+                .try_for_each(|(offset, run)| file.write_all_at(run, offset))
+                .and_then(|()| self.behind.wrote(file, bytes))
+                .map_err(ImageError::Write)?;
+            self.written += bytes;
         }
         self.position = end;
         Ok(())
     }
 
-    /// Ends the image: all is on stable storage when this returns.
+    /// Puts everything so far on stable storage, and returns the offset at which it ends.
     ///
     /// # Errors
     /// When the file can't be synced.
-    pub(crate) fn end(self) -> Result<Written, ImageError> {
-        self.file.sync_all().map_err(ImageError::Write)?;
-        Ok(Written { bytes: self.written })
+    pub(crate) fn flush(&self) -> Result<u64, ImageError> {
+        self.target.file().sync_all().map_err(ImageError::Write)?;
+        page_cache::evict_all(self.target.file());
+        Ok(self.position)
+    }
+
+    /// Flushes the image, and returns the bytes of its pieces that were not all zeros.
+    ///
+    /// # Errors
+    /// When the file can't be synced.
+    pub(crate) fn end(self) -> Result<u64, ImageError> {
+        self.flush().map(|_| self.written)
     }
 }
 
-/// Makes the first `length` bytes of a file or a device read as zeros.
-fn clear(file: &File, length: u64) -> io::Result<()> {
-    use rustix::fs::FallocateFlags;
-    if length == 0 {
-        return Ok(());
-    }
-    match rustix::fs::fallocate(file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, length) {
-        Ok(()) => Ok(()),
-        // Writing only where there is data keeps a thin volume thin.
-        Err(Errno::OPNOTSUPP) => {
-            let mut written = Ok(());
-            read_data(file, length, |offset, mut data| {
-                if !is_zero(&data) {
-                    data.fill(0);
-                    written = file.write_all_at(&data, offset);
-                }
-                if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            })?;
-            written
+/// Makes the first `length` bytes of a file or a device read as zeros. Its holes do so already.
+fn clear(target: &mut SparseFile, length: u64, proceed: &mut dyn FnMut() -> bool) -> Result<(), ImageError> {
+    let mut position = 0;
+    while let Some(data) = target.data_in(position..length, 1).map_err(ImageError::Write)? {
+        if !proceed() {
+            return Err(ImageError::Cancelled);
         }
-        Err(error) => Err(error.into()),
+        position = data.end.min(data.start + CLEAR_BYTES_MAX);
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        match fallocate(target.file(), flags, data.start, position - data.start) {
+            Err(Errno::OPNOTSUPP) => overwrite(target, data.start..position),
+            punched => punched.map_err(Into::into),
+        }
+        .map_err(ImageError::Write)?;
     }
+    Ok(())
+}
+
+/// Writes zeros only where there is something else, which keeps a thin volume thin.
+fn overwrite(target: &mut SparseFile, range: Range<u64>) -> io::Result<()> {
+    let (mut buffer, zeros, mut behind) =
+        (vec![0; CHUNK_BYTES_MAX], vec![0; CHUNK_BYTES_MAX], WriteBehind::default());
+    for offset in range.clone().step_by(CHUNK_BYTES_MAX) {
+        let data =
+            &mut buffer[..usize::try_from(range.end - offset).unwrap_or(usize::MAX).min(CHUNK_BYTES_MAX)];
+        target.read_at(offset, data)?;
+        for (offset, run) in data_runs(offset, data) {
+            target.file().write_all_at(&zeros[..run.len()], offset)?;
+            behind.wrote(target.file(), bytes_u64(run.len()))?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -194,11 +246,13 @@ mod tests {
 
     use super::*;
 
-    const MIB: u64 = 1024 * 1024;
+    fn start(file: File, kind: Target, length: u64) -> Result<ImageWriter, ImageError> {
+        ImageWriter::begin(SparseFile::new(file), kind, length, &mut || true)
+    }
 
     fn data_of(file: &File, length: u64) -> Vec<(u64, Vec<u8>)> {
         let mut pieces = Vec::new();
-        read_data(file, length, |offset, bytes| {
+        read_data_from(file, 0, length, |offset, bytes| {
             pieces.push((offset, bytes));
             ControlFlow::Continue(())
         })
@@ -218,7 +272,7 @@ mod tests {
         assert!(pieces.iter().all(|(_, bytes)| bytes.len() <= CHUNK_BYTES_MAX));
 
         let copy = tempfile::tempfile().unwrap();
-        let mut writer = ImageWriter::begin(copy.try_clone().unwrap(), Target::File, 64 * MIB).unwrap();
+        let mut writer = start(copy.try_clone().unwrap(), Target::File, 64 * MIB).unwrap();
         for (offset, bytes) in &pieces {
             writer.piece(*offset, bytes).unwrap();
         }
@@ -227,7 +281,7 @@ mod tests {
         copy.read_exact_at(&mut content, 0).unwrap();
         assert_eq!(&content[..5], b"first");
         assert_eq!(content[usize::try_from(35 * MIB).unwrap() - 1], 7);
-        assert!(written.bytes >= 3 * MIB && written.bytes < 5 * MIB, "{written:?}");
+        assert!((3 * MIB..5 * MIB).contains(&written), "{written:?}");
         let used = copy.metadata().unwrap().blocks() * 512;
         assert!(used < 5 * MIB, "{used} bytes are used");
     }
@@ -236,7 +290,7 @@ mod tests {
     fn a_repeat_leaves_nothing_of_the_broken_attempt() {
         let disk = tempfile::tempfile().unwrap();
         disk.set_len(2 * MIB).unwrap();
-        let begin = || ImageWriter::begin(disk.try_clone().unwrap(), Target::Disk(2 * MIB), MIB).unwrap();
+        let begin = || start(disk.try_clone().unwrap(), Target::Disk(2 * MIB), MIB).unwrap();
         begin().piece(100, b"broken off").unwrap();
         let mut writer = begin();
         writer.piece(0, b"whole").unwrap();
@@ -246,7 +300,7 @@ mod tests {
         let mut expected = vec![0; content.len()];
         expected[..5].copy_from_slice(b"whole");
         assert_eq!(content, expected);
-        assert_eq!(written, Written { bytes: 5 });
+        assert_eq!(written, 5);
     }
 
     #[test]
@@ -254,8 +308,8 @@ mod tests {
         let disk = tempfile::tempfile().unwrap();
         disk.set_len(10).unwrap();
         let clone = || disk.try_clone().unwrap();
-        assert!(matches!(ImageWriter::begin(clone(), Target::Disk(10), 11), Err(ImageError::TooLong { .. })));
-        let mut writer = ImageWriter::begin(clone(), Target::Disk(10), 10).unwrap();
+        assert!(matches!(start(clone(), Target::Disk(10), 11), Err(ImageError::TooLong { .. })));
+        let mut writer = start(clone(), Target::Disk(10), 10).unwrap();
         writer.piece(4, b"ab").unwrap();
         assert!(matches!(writer.piece(5, b"c"), Err(ImageError::Order { offset: 5, position: 6 })));
         assert!(matches!(writer.piece(9, b"cd"), Err(ImageError::Beyond { end: 11, length: 10 })));
@@ -265,9 +319,9 @@ mod tests {
     #[test]
     fn zeros_that_are_sent_take_no_place() {
         let file = tempfile::tempfile().unwrap();
-        let mut writer = ImageWriter::begin(file.try_clone().unwrap(), Target::File, MIB).unwrap();
+        let mut writer = start(file.try_clone().unwrap(), Target::File, MIB).unwrap();
         writer.piece(0, &vec![0; CHUNK_BYTES_MAX]).unwrap();
-        assert_eq!(writer.end().unwrap().bytes, 0);
+        assert_eq!(writer.end().unwrap(), 0);
         assert_eq!(file.metadata().unwrap().blocks(), 0);
     }
 
@@ -275,7 +329,16 @@ mod tests {
     fn an_empty_image_is_one() {
         let file = tempfile::tempfile().unwrap();
         assert_eq!(data_of(&file, 0), vec![]);
-        let writer = ImageWriter::begin(file, Target::File, 0).unwrap();
-        assert_eq!(writer.end().unwrap(), Written { bytes: 0 });
+        let writer = start(file, Target::File, 0).unwrap();
+        assert_eq!(writer.end().unwrap(), 0);
+    }
+
+    #[test]
+    fn a_volume_that_is_known_to_be_blank_is_not_cleared() {
+        let disk = tempfile::tempfile().unwrap();
+        disk.write_all_at(b"witness", 0).unwrap();
+        let blank = SparseFile::with_data(disk.try_clone().unwrap(), Vec::new());
+        ImageWriter::begin(blank, Target::Disk(7), 7, &mut || true).unwrap();
+        assert_eq!(data_of(&disk, 7), [(0, b"witness".to_vec())]);
     }
 }

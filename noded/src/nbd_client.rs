@@ -18,8 +18,8 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(50);
 const PAYLOAD_BYTES_MAX: u64 = 8192;
 /// Keeps one status request short, because the guest's writes to its range wait for it.
 const STATUS_BYTES_MAX: u64 = 256 << 20;
-/// No write waits for a query of a dirty bitmap. The protocol's lengths have 32 bits.
-const BITMAP_BYTES_MAX: u64 = 2 << 30;
+/// The limit in a dirty bitmap and in a large hole, which are quick to answer. The protocol's lengths have 32 bits.
+const LONG_STATUS_BYTES_MAX: u64 = 2 << 30;
 
 // The protocol's constants, without their prefix `NBD_`.
 const FLAG_C_FIXED_NEWSTYLE: u32 = 1;
@@ -64,6 +64,8 @@ pub struct NbdClient<S: Read + Write = UnixStream> {
     stream: BufReader<S>,
     size: u64,
     has_bitmap: bool,
+    /// The end of the last request, if all of it was a hole.
+    hole_end: Option<u64>,
 }
 
 fn unexpected(what: &str) -> io::Error {
@@ -92,7 +94,12 @@ impl NbdClient {
 impl<S: Read + Write> NbdClient<S> {
     /// Selects an export, with a dirty bitmap or else with its allocation map.
     pub fn handshake(stream: S, name: &str, bitmap: Option<&str>) -> io::Result<Self> {
-        let mut client = NbdClient { stream: BufReader::new(stream), size: 0, has_bitmap: bitmap.is_some() };
+        let mut client = NbdClient {
+            stream: BufReader::new(stream),
+            size: 0,
+            has_bitmap: bitmap.is_some(),
+            hole_end: None,
+        };
         if !client.bytes(18)?.starts_with(b"NBDMAGICIHAVEOPT") {
             return Err(unexpected("greeting"));
         }
@@ -176,7 +183,11 @@ impl<S: Read + Write> NbdClient<S> {
 
     /// Returns the kind and the end of the extent at an offset. Beyond its end the disk has zeros.
     pub fn extent(&mut self, offset: u64) -> io::Result<(Extent, u64)> {
-        let length_max = if self.has_bitmap { BITMAP_BYTES_MAX } else { STATUS_BYTES_MAX };
+        let length_max = if self.has_bitmap || self.hole_end == Some(offset) {
+            LONG_STATUS_BYTES_MAX
+        } else {
+            STATUS_BYTES_MAX
+        };
         let length @ 1.. = self.size.saturating_sub(offset).min(length_max) else {
             return Ok((Extent::Zeros, u64::MAX));
         };
@@ -190,7 +201,9 @@ impl<S: Read + Write> NbdClient<S> {
             (false, state) if state & STATE_ZERO != 0 => Extent::Zeros,
             _ => Extent::Data,
         };
-        Ok((extent, offset + number(&reply[4..8]).clamp(1, length)))
+        let found = number(&reply[4..8]).clamp(1, length);
+        self.hole_end = (extent == Extent::Zeros && found == length).then_some(offset + length);
+        Ok((extent, offset + found))
     }
 
     /// Fills a buffer by a few requests of `piece_bytes` each, which are in flight together.

@@ -14,6 +14,7 @@ use crate::{
     call_registry::{NodeAnswer, NodeCalls, NodeProgress},
     captures::ActiveCaptures,
     console_sessions::ConsoleSessions,
+    copying::Sessions,
     faults::Faults,
     guest_users::{GuestUserError, GuestUsers},
     host_shutdown::{GuestCalls, StoppingMarker},
@@ -77,6 +78,9 @@ pub(crate) struct Node {
     pub(crate) guest_calls: GuestCalls,
     /// Images that are read or written.
     pub(crate) transfers: Arc<Transfers>,
+    pub(crate) sessions: Sessions,
+    /// The directory of the certificate with which other nodes are reached.
+    pub(crate) data_certificates: PathBuf,
     /// Who sits at guests' consoles.
     pub(crate) consoles: Arc<ConsoleSessions>,
     /// The value of `NodeState.cpu`.
@@ -127,6 +131,8 @@ impl Node {
             turns: JobLocks::default(),
             guest_calls: GuestCalls::new(StoppingMarker::new(&config.run_dir)),
             transfers: Arc::default(),
+            sessions: Sessions::open(folder.join("transfers")).map_err(StorageError::from)?,
+            data_certificates: config.data_certificates_link(),
             consoles: Arc::default(),
             cpu: Arc::default(),
             calls: CallRegistry::<NodeProgress, NodeAnswer>::open(&folder.join("calls/node")).await?,

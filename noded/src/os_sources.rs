@@ -10,8 +10,7 @@ use crate::{
     hypervisor::Boot,
     images::{self, ImageStore},
     os::{OsError, OsReport, Oses},
-    progress::ProgressFn,
-    storage::DiskStores,
+    storage::{DiskStores, Task},
 };
 
 /// The definitions and images of a node. A guest that uses an image ignores a definition of the same name.
@@ -43,17 +42,16 @@ impl OsSources {
         context: &OsContext,
         reinstall: bool,
         disks: &DiskStores,
-        tell: ProgressFn<'_>,
-        cancel: &Cancel,
+        task: Task<'_>,
     ) -> Result<Vec<String>, String> {
         let Some(image) = &context.image else {
-            let created = self.definitions.create(guest, context, reinstall, disks, tell, cancel);
+            let created = self.definitions.create(guest, context, reinstall, disks, task.tell, task.cancel);
             return created.map_err(|error| error_chain(&error));
         };
         let installed = self
             .images
             .find(image.uuid)
-            .and_then(|path| images::install(&self.images.sandbox, &path, guest, disks, tell, cancel));
+            .and_then(|path| images::install(&self.images.sandbox, &path, guest, disks, task));
         installed
             .map(|()| Vec::new())
             .map_err(|error| format!("cannot install image {}: {}", image.name, error_chain(&error)))

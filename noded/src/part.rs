@@ -11,6 +11,7 @@ use muster_proto::{
     v1::{
         self, host_shutdown_service_server::HostShutdownServiceServer,
         node_image_service_server::NodeImageServiceServer, node_service_server::NodeServiceServer,
+        transfer_service_server::TransferServiceServer,
     },
 };
 use tonic::service::Routes;
@@ -23,7 +24,7 @@ use crate::{
     images::{self, ImageGrpc},
     network::configure_site_script,
     node::Node,
-    service::{HostShutdownGrpc, NodeGrpc},
+    service::{HostShutdownGrpc, NodeGrpc, TransferGrpc},
     share::ShareProbe,
     storage::StorageError,
 };
@@ -210,7 +211,9 @@ impl NodePart for Node {
         let (store, transfers) = (self.oses.images.clone(), self.transfers.clone());
         let images = ImageGrpc { agent: Arc::clone(agent), store, transfers };
         let shutdown = HostShutdownGrpc { agent: Arc::clone(agent), node: Arc::clone(&self) };
+        let transfers = TransferGrpc { agent: Arc::clone(agent), node: Arc::clone(&self) };
         routes
+            .add_service(TransferServiceServer::new(transfers))
             .add_service(HostShutdownServiceServer::new(shutdown))
             .add_service(NodeImageServiceServer::new(images))
             .add_service(NodeServiceServer::new(NodeGrpc::new(Arc::clone(agent), self)))

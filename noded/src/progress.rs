@@ -3,13 +3,19 @@
 //! The master estimates the rate and the time left from the counts. The rate in the text is for masters of release 0.1.0.
 
 use std::{
-    fs::File,
+    ops::Range,
     time::{Duration, Instant},
 };
 
+use muster_host::Throttle;
 use muster_proto::progress::percent;
 use muster_proto::v1::{self, CopyKind};
-use rustix::{fs::SeekFrom, io::Errno};
+
+use crate::{
+    cancel::{Cancel, Cancelled},
+    image::bytes_u64,
+    storage::Task,
+};
 
 /// The progress of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,64 +54,76 @@ pub(crate) fn copied(done_bytes: u64, total_bytes: u64, bytes_per_second: u64) -
     )
 }
 
-/// The most extents that are counted for an estimate; two system calls each.
-const EXTENTS_MAX: usize = 200_000;
+/// Reports a copy whose counts are of data alone.
+pub(crate) fn copied_data(done_bytes: u64, total_bytes: u64, bytes_per_second: u64) -> Progress {
+    Progress::of_copy(counts(done_bytes, Some(total_bytes), 0..0), bytes_per_second)
+}
 
-/// Counts the bytes of data within a file's first `length` bytes. Returns `None` if that fails or would take long.
-pub(crate) fn data_bytes(file: &File, length: u64) -> Option<u64> {
-    let (mut position, mut sum) = (0, 0);
-    for _ in 0..EXTENTS_MAX {
-        let start = match rustix::fs::seek(file, SeekFrom::Data(position)) {
-            Ok(start) if start < length => start,
-            Ok(_) | Err(Errno::NXIO) => return Some(sum),
-            Err(_) => return None,
-        };
-        position = rustix::fs::seek(file, SeekFrom::Hole(start)).ok()?.min(length);
-        sum += position.saturating_sub(start);
+/// Describes a copy by its data, or by the `rest` of its offsets if the amount of data is unknown.
+pub(crate) fn counts(done_bytes: u64, data_bytes: Option<u64>, rest: Range<u64>) -> v1::CopyProgress {
+    let (kind, sent_bytes) = (CopyKind::Data.into(), Some(done_bytes));
+    let copy = v1::CopyProgress { kind, done_bytes, sent_bytes, ..Default::default() };
+    match data_bytes {
+        Some(total_bytes) => v1::CopyProgress { total_bytes: total_bytes.max(done_bytes), ..copy },
+        None => v1::CopyProgress {
+            kind: CopyKind::Sparse.into(),
+            done_bytes: rest.start,
+            total_bytes: rest.end,
+            ..copy
+        },
     }
-    None
 }
 
 /// Between two reports of a copy.
-const REPORT_PERIOD: Duration = Duration::from_millis(500);
+pub(crate) const REPORT_PERIOD: Duration = Duration::from_millis(500);
 
-/// A periodic reporter of the progress of copying a file's data.
-pub(crate) struct CopyProgress<'a> {
+/// Reports the progress of a copy periodically, and keeps it to its bandwidth limit.
+pub(crate) struct Meter<'a> {
     tell: ProgressFn<'a>,
+    cancel: &'a Cancel,
+    throttle: Throttle,
     length: u64,
     data_bytes: Option<u64>,
-    sent: u64,
+    done: u64,
     started: Instant,
     reported: Option<Instant>,
 }
 
-impl<'a> CopyProgress<'a> {
-    /// Starts to report a copy of the first `length` bytes of `source`.
-    pub(crate) fn begin(tell: ProgressFn<'a>, source: &File, length: u64) -> Self {
-        let data_bytes = data_bytes(source, length);
-        CopyProgress { tell, length, data_bytes, sent: 0, started: Instant::now(), reported: None }
+impl<'a> Meter<'a> {
+    /// Starts a copy of `length` bytes, of which `data_bytes` are to be read.
+    pub(crate) fn new(
+        Task { tell, cancel, bandwidth }: Task<'a>,
+        length: u64,
+        data_bytes: Option<u64>,
+    ) -> Self {
+        let (throttle, started) = (Throttle::new(bandwidth), Instant::now());
+        Meter { tell, cancel, throttle, length, data_bytes, done: 0, started, reported: None }
     }
 
-    /// Records that `bytes` more were copied, and that everything before `position` is done.
-    pub(crate) fn carried(&mut self, bytes: u64, position: u64) {
-        self.sent += bytes;
-        if self.reported.is_some_and(|reported| reported.elapsed() < REPORT_PERIOD) {
-            return;
+    /// Records that `bytes` more were read at `position`, and pauses if that was too fast.
+    pub(crate) fn advance(&mut self, position: u64, bytes: usize) -> Result<(), Cancelled> {
+        self.done += bytes_u64(bytes);
+        if self.reported.is_none_or(|reported| reported.elapsed() >= REPORT_PERIOD) {
+            self.report(position);
         }
+        self.cancel.wait(self.throttle.charge(bytes).unwrap_or_default())
+    }
+
+    pub(crate) fn finish(mut self) {
+        self.data_bytes = Some(self.done);
+        self.report(self.length);
+    }
+
+    fn report(&mut self, position: u64) {
         self.reported = Some(Instant::now());
-        let (kind, done_bytes, total_bytes) = match self.data_bytes {
-            Some(data_bytes) => (CopyKind::Data, self.sent, data_bytes),
-            None => (CopyKind::Sparse, position, self.length),
-        };
-        let (kind, sent_bytes) = (kind.into(), Some(self.sent));
-        let copy = v1::CopyProgress { kind, done_bytes, total_bytes, sent_bytes, ..Default::default() };
-        (self.tell)(Progress::of_copy(copy, self.sent / self.started.elapsed().as_secs().max(1)));
+        let copy = counts(self.done, self.data_bytes, position..self.length);
+        (self.tell)(Progress::of_copy(copy, self.done / self.started.elapsed().as_secs().max(1)));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::{os::unix::fs::FileExt, sync::Mutex};
+    use std::sync::Mutex;
 
     use super::*;
 
@@ -118,15 +136,11 @@ mod tests {
 
     #[test]
     fn the_total_of_a_sparse_file_is_its_data() {
-        let file = tempfile::tempfile().unwrap();
-        file.set_len(1024 * MIB).unwrap();
-        for offset in [500 * MIB, 900 * MIB] {
-            file.write_all_at(&vec![1; 2 << 20], offset).unwrap();
-        }
-        assert_eq!(data_bytes(&file, 501 * MIB), Some(MIB));
         let reports = Mutex::new(Vec::new());
         let tell = |progress: Progress| reports.lock().unwrap().push((progress.text, progress.percent));
-        CopyProgress::begin(&tell, &file, 1024 * MIB).carried(MIB, 501 * MIB);
+        Meter::new(Task::new(&tell, &Cancel::default()), 1024 * MIB, Some(4 * MIB))
+            .advance(501 * MIB, 1 << 20)
+            .unwrap();
         let (text, percent) = reports.lock().unwrap().remove(0);
         assert!(text.starts_with("1 of 4 MiB") && percent == Some(25), "{text}");
     }

@@ -2,11 +2,11 @@
 
 mod guest_queries;
 mod host_shutdown;
-mod image_ref;
 mod labels;
 mod manifests;
 mod pools;
 mod recovery;
+mod transfer;
 
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
@@ -31,13 +31,18 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use self::image_ref::{Image, Reader, image_status, storage_status};
 use crate::{
+    backup::streams::Reader,
     call_registry::{NodeAnswer, NodeProgress},
     calls,
     cancel::{Cancel, ENDED},
     console,
     console_sessions::Device,
+    copying::{
+        Sessions,
+        endpoint::{Image, image_status},
+        relay,
+    },
     faults,
     job_locks::JobLock,
     label_calls::with_labels,
@@ -48,7 +53,7 @@ use crate::{
     transfers::Transfer,
 };
 
-pub(crate) use self::host_shutdown::HostShutdownGrpc;
+pub(crate) use self::{host_shutdown::HostShutdownGrpc, transfer::TransferGrpc};
 
 /// Pieces of an image on their way: enough to keep disk and network busy, few enough to be small.
 const PIECES_WAITING_MAX: usize = 4;
@@ -69,15 +74,15 @@ impl NodeGrpc {
     pub(crate) fn new(agent: Arc<Agent>, node: Arc<Node>) -> Self {
         NodeGrpc { agent, node }
     }
+}
 
-    /// Lets an injected fault of an image call happen.
-    async fn image_fault(&self, name: &str, transfer: &Transfer) -> Result<(), Status> {
-        let fault = self.node.faults.at(name);
-        tokio::select! {
-            biased;
-            status = transfer.told_to_end() => Err(status),
-            () = sleep(fault.delay) => fault.fail.map_or(Ok(()), |words| Err(Status::internal(words))),
-        }
+/// Lets an injected fault of an image call happen.
+async fn image_fault(node: &Node, name: &str, transfer: &Transfer) -> Result<(), Status> {
+    let fault = node.faults.at(name);
+    tokio::select! {
+        biased;
+        status = transfer.told_to_end() => Err(status),
+        () = sleep(fault.delay) => fault.fail.map_or(Ok(()), |words| Err(Status::internal(words))),
     }
 }
 
@@ -88,11 +93,11 @@ async fn work(
     turn: BoxFuture<'static, JobLock>,
     job: u64,
     call: NodeCall,
-    pools: PoolSet,
+    surroundings: (PoolSet, u32),
     context: CallContext<NodeProgress>,
 ) -> NodeAnswer {
     let context = Arc::new(context);
-    let answer = carry_out(&node, turn, job, call, pools, &context).await;
+    let answer = carry_out(&node, turn, job, call, surroundings, &context).await;
     agent.changed();
     match answer {
         Ok(output) => NodeAnswer::Done(output),
@@ -109,7 +114,7 @@ async fn carry_out(
     turn: BoxFuture<'static, JobLock>,
     job: u64,
     call: NodeCall,
-    pools: PoolSet,
+    (pools, bandwidth): (PoolSet, u32),
     context: &Arc<CallContext<NodeProgress>>,
 ) -> Result<Output, String> {
     let cancelled = context.cancel();
@@ -119,6 +124,7 @@ async fn carry_out(
         () = cancelled.cancelled() => return Err(ENDED.to_owned()),
         turn = turn => turn,
     };
+    Sessions::end(node, job).await.map_err(|status| status.message().to_owned())?;
     let fault = node.faults.at(&faults::name_of(&call));
     tokio::select! {
         biased;
@@ -138,7 +144,13 @@ async fn carry_out(
             };
             node.guest_calls.run(&call, &cancel, || {
                 with_labels(&call, &context.id().to_string(), &node, || {
-                    calls::perform(&call, &node, job, &pools, Task { tell: &tell, cancel: &cancel })
+                    calls::perform(
+                        &call,
+                        &node,
+                        job,
+                        &pools,
+                        Task { tell: &tell, cancel: &cancel, bandwidth },
+                    )
                 })
             })
         }
@@ -187,7 +199,7 @@ impl NodeService for NodeGrpc {
         let id =
             CallId::parse(&request.call_id).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let digest = RequestDigest::of(&muster_proto::convert::protocol2::repeat_key(&request));
-        let node_call = calls::parse(request.call)?;
+        let (node_call, bandwidth) = (calls::parse(request.call)?, request.copy_bandwidth);
         let _turn = self.agent.admit_greeted(&peer, context, Access::Write).await?;
         // A call that was begun and not answered before a crash is carried out again: each may come twice.
         let call = Call { id, digest, job: request.job_id, output_dir: None, on_lost: OnLost::Repeat };
@@ -197,7 +209,7 @@ impl NodeService for NodeGrpc {
             .calls
             .start_or_join(call, move |context| {
                 let turn = node.turns.enqueue(job);
-                work(agent, node, turn, job, node_call, pools, context)
+                work(agent, node, turn, job, node_call, (pools, bandwidth), context)
             })
             .await;
         let stream = started.map_err(|error| call_status(&error))?;
@@ -216,16 +228,19 @@ impl NodeService for NodeGrpc {
         let image = Image::parse(&self.node, &pools, request.image)?;
         let transfer = self.node.transfers.begin(request.job_id);
         drop(turn);
-        self.image_fault(faults::READ_IMAGE, &transfer).await?;
+        Sessions::end(&self.node, request.job_id).await?;
+        image_fault(&self.node, faults::READ_IMAGE, &transfer).await?;
         let node = Arc::clone(&self.node);
-        let opened = spawn_blocking(move || {
-            Ok::<_, Status>((image.open_read(&node).map_err(|error| storage_status(&error))?, image))
-        });
-        let ((reader, data_bytes), image) = opened.await.map_err(|error| task_status(&error))??;
+        let opened =
+            spawn_blocking(move || Ok::<_, Status>((image.open_read(&node, &Cancel::default())?, image)));
+        let (reader, image) = opened.await.map_err(|error| task_status(&error))??;
+        // The master counts what is sent, which for a backup is less than what is read.
+        let is_raw = !matches!(image, Image::Backup(..));
+        let data_bytes = reader.data_bytes.filter(|_| is_raw);
         let (sender, receiver) = mpsc::channel(PIECES_WAITING_MAX);
         let (agent, node) = (Arc::clone(&self.agent), Arc::clone(&self.node));
         spawn_blocking(move || {
-            send_image(&agent, &node, &context, transfer, reader, &sender);
+            send_image(&agent, &context, transfer, (reader, is_raw), &sender);
             image.close(&node);
         });
         let mut response = Response::new(ReceiverStream::new(receiver));
@@ -251,7 +266,8 @@ impl NodeService for NodeGrpc {
         // Shared with the writing thread, which a caller that goes away leaves behind.
         let transfer = Arc::new(self.node.transfers.begin(start.job_id));
         drop(turn);
-        self.image_fault(faults::WRITE_IMAGE, &transfer).await?;
+        Sessions::end(&self.node, start.job_id).await?;
+        image_fault(&self.node, faults::WRITE_IMAGE, &transfer).await?;
         let first = tokio::select! {
             biased;
             status = transfer.told_to_end() => return Err(status),
@@ -410,10 +426,9 @@ impl NodeService for NodeGrpc {
 /// Blocks.
 fn send_image(
     agent: &Agent,
-    node: &Node,
     context: &MasterContext,
     transfer: Transfer,
-    reader: Reader,
+    (reader, is_raw): (Reader, bool),
     sender: &mpsc::Sender<Result<v1::ImageChunk, Status>>,
 ) {
     let runtime = Handle::current();
@@ -428,18 +443,19 @@ fn send_image(
             }
         })
     };
-    let first = v1::ImageChunk { offset: 0, data: Vec::new(), length: Some(reader.length()) };
+    let first = v1::ImageChunk { offset: 0, data: Vec::new(), length: Some(reader.length) };
     let mut stopped = send(first).err();
     if stopped.is_none() {
-        let read =
-            reader.read(node, |offset, data| match send(v1::ImageChunk { offset, data, length: None }) {
+        let read = relay::read(reader, is_raw, |offset, data| {
+            match send(v1::ImageChunk { offset, data, length: None }) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(status) => {
                     stopped = Some(status);
                     ControlFlow::Break(())
                 }
-            });
-        stopped = stopped.or(read.err());
+            }
+        });
+        stopped = stopped.or(read.err().map(|error| image_status(&error)));
     }
     // Nothing is read any more. The caller may take long to hear of it, but it must: without an error the image would
     // seem to be whole.
@@ -500,7 +516,7 @@ fn write_image(
     length: u64,
     mut pieces: mpsc::Receiver<Piece>,
 ) -> Result<u64, Status> {
-    let mut writer = image.open_write(node, length)?;
+    let mut writer = image.open_write(node, length, None, &mut || transfer.ensure_wanted().is_ok())?;
     loop {
         match pieces.blocking_recv() {
             Some(Piece::Data { offset, data }) => {
@@ -511,7 +527,5 @@ fn write_image(
             None => return Err(Status::cancelled("the image transfer was interrupted")),
         }
     }
-    let written = writer.end().map_err(|error| image_status(&error))?;
-    image.sync(node).map_err(|error| storage_status(&error))?;
-    Ok(written)
+    image.finish(node, writer, &Cancel::default())
 }

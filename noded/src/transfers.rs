@@ -1,6 +1,4 @@
 //! Tracks image transfers to and from this node by job, so that they are canceled when their job ends.
-//!
-//! They are not journaled calls: an interrupted transfer is restarted from the beginning.
 
 use std::{
     collections::BTreeMap,

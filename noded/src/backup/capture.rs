@@ -7,9 +7,15 @@ use muster_host::error_chain;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
-use super::{Result, Sink, changes::Source, view::View};
+use super::{CountingSink, Result, changes::Source, view::View};
 use crate::{
-    backup::BackupError, captures::Capture, hypervisor::CaptureRequest, node::Node, storage::MIB,
+    backup::BackupError,
+    cancel::Cancel,
+    captures::Capture,
+    hypervisor::CaptureRequest,
+    node::Node,
+    sparse::SparseFile,
+    storage::{DiskAddress, MIB},
     transfers::Transfer,
 };
 
@@ -74,46 +80,78 @@ pub(super) fn new_baseline(node: &Node, instance: Uuid, volume: Uuid) -> Result<
     Ok(file)
 }
 
-fn source(
+/// A captured disk that is open.
+pub(crate) struct Reading {
+    capture: Arc<Capture>,
+    source: Source,
+    baseline: Option<Arc<File>>,
+    size: u64,
+    /// Identifies its content.
+    pub(super) stamp: String,
+}
+
+/// Replaces an error by the reason for which the capture has ended, if it has.
+fn explain<T>(capture: &Capture, result: Result<T>) -> Result<T> {
+    match (capture.end_reason(), result) {
+        (Some(why), _) => Err(BackupError::Refused(format!("the capture of the disks was given up: {why}"))),
+        (None, Err(BackupError::Read(error))) if capture.is_live() => Err(BackupError::Refused(format!(
+            "could not read the disk from QEMU: {error}; the guest may have stopped, or the node's storage is full or failing"
+        ))),
+        (None, result) => result,
+    }
+}
+
+fn open_view(
     node: &Node,
     capture: &Capture,
     volume: &VolumeRef,
     size_mib: u64,
     tracked_mib: u64,
 ) -> Result<Source> {
-    if !capture.is_live() {
-        return open_volume(node, volume, size_mib);
-    }
     let disk = capture
         .disk(volume.name)
         .ok_or_else(|| BackupError::Refused(format!("disk {} was not captured", volume.name)))?;
+    let handle =
+        node.disks.of_volume(volume).ok().filter(|it| matches!(it.address(), Ok(DiskAddress::Device(_))));
+    let device = handle.and_then(|it| it.open_sparse().ok()).filter(SparseFile::knows_holes);
     // A guest may not have been told yet that its disk has grown.
-    let view = View::open(disk, tracked_mib * MIB).map_err(BackupError::Read)?;
+    let view = View::open(disk, tracked_mib * MIB, device).map_err(BackupError::Read)?;
     check_size(volume, view.size().max(size_mib * MIB), size_mib).map(|()| Source::Guest(view))
 }
 
-/// Passes on the chunks of a captured disk that differ from its baseline.
-pub(super) fn read(
-    node: &Node,
-    instance: Uuid,
-    volume: &VolumeRef,
-    (size_mib, parent_mib): (u64, Option<u64>),
-    sink: Sink<'_>,
-) -> Result<()> {
-    let capture = of(node, instance)?;
-    let read = match capture.baseline(volume.name) {
-        None if capture.needs_baselines && parent_mib != Some(0) => {
+impl Reading {
+    /// Opens a disk. See `BackupImage` for `parent_mib`.
+    pub(super) fn open(
+        node: &Node,
+        instance: Uuid,
+        volume: &VolumeRef,
+        size_mib: u64,
+        parent_mib: Option<u64>,
+    ) -> Result<Self> {
+        let capture = of(node, instance)?;
+        let (baseline, mut stamp) =
+            (capture.baseline(volume.name), format!("{} {}", capture.id, volume.name));
+        let source = if baseline.is_none() && capture.needs_baselines && parent_mib != Some(0) {
             Err(BackupError::Refused("the previous checksums are missing".to_owned()))
+        } else if capture.is_live() {
+            open_view(node, &capture, volume, size_mib, parent_mib.unwrap_or(size_mib))
+        } else {
+            open_volume(node, volume, size_mib)
+        };
+        let source = explain(&capture, source)?;
+        if let Source::Volume(opened) = &source {
+            stamp.extend(node.disks.of_volume(volume)?.stamp(opened.file()));
         }
-        baseline => source(node, &capture, volume, size_mib, parent_mib.unwrap_or(size_mib))
-            .and_then(|it| it.changes(size_mib * MIB, baseline.as_deref(), sink)),
-    };
-    match (capture.end_reason(), read) {
-        (Some(why), _) => Err(BackupError::Refused(format!("the capture of the disks was given up: {why}"))),
-        (None, Err(BackupError::Read(error))) if capture.is_live() => Err(BackupError::Refused(format!(
-            "could not read the disk from QEMU: {error}; the guest may have stopped, or the node's storage is full or failing"
-        ))),
-        (None, read) => read,
+        Ok(Reading { capture, source, baseline, size: size_mib * MIB, stamp })
+    }
+
+    pub(super) fn data_bytes(&mut self, cancel: &Cancel) -> Result<u64> {
+        explain(&self.capture, self.source.data_bytes(self.size, cancel))
+    }
+
+    /// Passes on the chunks from an offset on that differ from the baseline.
+    pub(super) fn read(self, from: u64, sink: CountingSink<'_>) -> Result<()> {
+        explain(&self.capture, self.source.changes(from..self.size, self.baseline.as_deref(), sink))
     }
 }
 
@@ -131,5 +169,5 @@ fn check_size(volume: &VolumeRef, bytes: u64, size_mib: u64) -> Result<()> {
 pub(super) fn open_volume(node: &Node, volume: &VolumeRef, size_mib: u64) -> Result<Source> {
     let handle = node.disks.of_volume(volume)?;
     check_size(volume, handle.size()?, size_mib)?;
-    Ok(Source::Volume(handle.open_read()?))
+    Ok(Source::Volume(handle.open_sparse()?))
 }

@@ -9,11 +9,16 @@ use muster_core::{model::backup::GENERATIONS_MAX, names::GenerationName};
 use super::{
     CHUNK, CHUNK_LEN, Result, Sink,
     directory::Directory,
-    error::damaged,
+    error::{check_cancel, damaged},
     layer::{Layer, WINDOW, data_of, windows},
     sums::{CHECKSUM_BYTES, Checksum, END, OF_ZEROS, SumsReader, checksum},
 };
-use crate::storage::MIB;
+use crate::{
+    cancel::Cancel,
+    image::bytes_u64,
+    page_cache::{self, CACHED_BYTES_MAX},
+    storage::MIB,
+};
 
 /// Leaves room for generations whose pruning is overdue, and ends a cycle.
 const DEPTH_MAX: usize = 2 * GENERATIONS_MAX;
@@ -133,13 +138,27 @@ impl Chain {
         Ok(())
     }
 
-    /// Passes on the disk's data, without the chunks that it shares with a `verified` disk of the same size.
-    pub(super) fn read(mut self, mut verified: Option<Chain>, sink: Sink<'_>) -> Result<()> {
-        let mut data = vec![0; CHUNK_LEN];
+    /// Counts the bytes of the disk's data.
+    pub(super) fn data_bytes(mut self, cancel: &Cancel) -> Result<u64> {
+        (0..windows(self.size))
+            .map(|window| {
+                check_cancel(cancel).and_then(|()| Ok(bytes_u64(self.window(window)?.len()) * CHUNK))
+            })
+            .sum()
+    }
+
+    /// Returns a text that changes with the disk's content, which the lists of checksums define.
+    pub(super) fn stamp(&self) -> Option<String> {
+        self.sums.iter().map(SumsReader::stamp).collect()
+    }
+
+    /// Passes on the disk's data from an offset on, without the chunks that it shares with a `verified` disk of the same size.
+    pub(super) fn read(mut self, from: u64, mut verified: Option<Chain>, sink: Sink<'_>) -> Result<()> {
+        let (mut data, mut read) = (vec![0; CHUNK_LEN], 0_u64);
         for window in 0..windows(self.size) {
             sink(window * WINDOW * CHUNK, &[])?;
             let known = verified.as_mut().map(|it| it.window(window)).transpose()?.unwrap_or_default();
-            for (chunk, Stored { depth, offset, sum }) in self.window(window)? {
+            for (chunk, Stored { depth, offset, sum }) in self.window(window)?.split_off(&(from / CHUNK)) {
                 let (layer, other) = (&self.layers[depth], verified.as_ref().zip(known.get(&chunk)));
                 if other.is_some_and(|(chain, it)| {
                     (it.offset, it.sum, &chain.layers[it.depth].path) == (offset, sum, &layer.path)
@@ -157,8 +176,17 @@ impl Chain {
                     ));
                 }
                 sink(chunk * CHUNK, &data)?;
+                read += CHUNK;
+                if read.is_multiple_of(CACHED_BYTES_MAX) {
+                    self.evict();
+                }
             }
         }
+        self.evict();
         Ok(())
+    }
+
+    fn evict(&self) {
+        self.layers.iter().for_each(|layer| page_cache::evict_all(&layer.file));
     }
 }

@@ -8,7 +8,7 @@ use std::{
 use muster_host::FileError;
 
 use crate::{
-    cancel::{Cancel, ENDED},
+    cancel::{Cancel, Cancelled, ENDED},
     hypervisor::HypervisorError,
     image::ImageError,
     storage::StorageError,
@@ -33,6 +33,12 @@ pub(crate) enum BackupError {
     Hypervisor(#[from] HypervisorError),
     #[error("{ENDED}")]
     Cancelled,
+}
+
+impl From<Cancelled> for BackupError {
+    fn from(_: Cancelled) -> Self {
+        BackupError::Cancelled
+    }
 }
 
 pub(super) fn damaged(path: &Path, why: impl Into<String>) -> BackupError {

@@ -1,6 +1,9 @@
 //! Reads exports from a directory that a user has named, in which nothing is trusted.
 
-use std::{fs::File, os::unix::fs::FileExt, path::Path};
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+};
 
 use muster_core::{
     calls::{DumpName, Dumps},
@@ -8,12 +11,11 @@ use muster_core::{
     names::GenerationName,
     node_access::FilePath,
 };
-use muster_host::{error_chain, failed, hex_of};
+use muster_host::{error_chain, failed};
 use muster_proto::v1::ReadManifestResponse;
-use sha2::{Digest, Sha256};
 
 use super::{
-    CHUNK_LEN, Result, Sink,
+    CountingSink, Result,
     chain::Chain,
     directory::{Directory, MANIFEST},
     error::{damaged, read_failed},
@@ -22,10 +24,11 @@ use super::{
 };
 use crate::{
     backup::BackupError,
-    image::is_zero,
+    image::{bytes_u64, is_zero},
+    sparse::{self, SparseFile},
     storage::{
         EXPORT_MANIFEST, MIB,
-        checksums::{self, CHECKSUMS},
+        checksums::{self, CHECKSUMS, Hashing, Method},
     },
 };
 
@@ -73,26 +76,42 @@ pub(crate) fn manifest(
     }
 }
 
-/// Passes on a disk of a plain export. It checks the very bytes that it passes, so a mismatch shows only at the end.
-pub(super) fn read_plain(directory: &Directory, index: usize, size_mib: u64, sink: Sink<'_>) -> Result<()> {
-    let (name, size) = (Export::image(index), size_mib.saturating_mul(MIB));
-    let (file, path) = directory.open(&name)?;
-    let expected = checksums::parse(&directory.text(CHECKSUMS)?).and_then(|mut all| all.remove(&name));
-    let expected = expected.ok_or_else(|| damaged(&path, format!("it has no checksum in {CHECKSUMS}")))?;
-    let length = file.metadata().map_err(failed("inspect", &path))?.len();
-    if length != size {
-        return Err(damaged(&path, format!("it has {length} bytes instead of {size_mib} MiB")));
+/// A disk of a plain export.
+pub(crate) struct Plain {
+    pub(super) hashing: Hashing,
+    pub(super) stamp: Option<String>,
+    path: PathBuf,
+    expected: String,
+}
+
+impl Plain {
+    pub(super) fn open(directory: &Directory, index: usize, size_mib: u64) -> Result<Self> {
+        let (name, size) = (Export::image(index), size_mib.saturating_mul(MIB));
+        let (file, path) = directory.open(&name)?;
+        let entry =
+            checksums::parse(&directory.text(CHECKSUMS)?).and_then(|mut all| Method::take(&mut all, &name));
+        let (method, expected) =
+            entry.ok_or_else(|| damaged(&path, format!("it has no checksum in {CHECKSUMS}")))?;
+        let length = file.metadata().map_err(failed("inspect", &path))?.len();
+        if length != size {
+            return Err(damaged(&path, format!("it has {length} bytes instead of {size_mib} MiB")));
+        }
+        let stamp = sparse::stamp(&file);
+        Ok(Plain { hashing: Hashing::new(SparseFile::new(file), size, method, None), stamp, path, expected })
     }
-    let (mut hasher, mut data) = (Sha256::new(), vec![0; CHUNK_LEN]);
-    for offset in (0..size).step_by(CHUNK_LEN) {
-        file.read_exact_at(&mut data, offset).map_err(read_failed(&path))?;
-        hasher.update(&data);
-        sink(offset, if is_zero(&data) { &[] } else { &data })?;
-    }
-    if hex_of(&hasher.finalize()) == expected {
-        Ok(())
-    } else {
-        Err(damaged(&path, format!("its checksum does not match {CHECKSUMS}")))
+
+    /// Passes on the data from an offset on. It checks all of the disk, so a mismatch shows only at the end.
+    pub(super) fn read(mut self, from: u64, sink: CountingSink<'_>) -> Result<()> {
+        while let Some((offset, data)) = self.hashing.next().map_err(read_failed(&self.path))? {
+            let skipped = usize::try_from(from.saturating_sub(offset)).unwrap_or(usize::MAX).min(data.len());
+            let data = &data[skipped..];
+            sink(offset + bytes_u64(skipped), if is_zero(data) { &[] } else { data }, data.len())?;
+        }
+        if self.hashing.finish().map_err(read_failed(&self.path))? == self.expected {
+            Ok(())
+        } else {
+            Err(damaged(&self.path, format!("its checksum does not match {CHECKSUMS}")))
+        }
     }
 }
 
@@ -102,14 +121,13 @@ pub(crate) fn open_dumps(dumps: &Dumps) -> Result<Vec<File>> {
     dumps.files.iter().map(|name| Ok(directory.open(name.as_str())?.0)).collect()
 }
 
-/// Passes on a dump as a raw image. It can be longer than the exported disk, because LVM rounds volumes up.
-pub(super) fn read_dump(
+/// Opens a dump as a raw image, and returns its length. It can be longer than the exported disk, because LVM rounds volumes up.
+pub(super) fn open_dump(
     directory: &Directory,
     name: &DumpName,
     exported_mib: u64,
     size_mib: u64,
-    sink: Sink<'_>,
-) -> Result<()> {
+) -> Result<(File, u64)> {
     let (file, path) = directory.open(name.as_str())?;
     let length = file.metadata().map_err(failed("inspect", &path))?.len();
     let refuse = |why| Err(BackupError::Refused(format!("{} has {length} bytes, {why}", path.display())));
@@ -122,14 +140,7 @@ pub(super) fn read_dump(
             "but the disk has {size_mib} MiB: if it is an image, specify size={needed}M with --disk"
         ));
     }
-    let mut buffer = vec![0; CHUNK_LEN];
-    for offset in (0..length).step_by(CHUNK_LEN) {
-        let data =
-            &mut buffer[..usize::try_from(length - offset).map_or(CHUNK_LEN, |rest| rest.min(CHUNK_LEN))];
-        file.read_exact_at(data, offset).map_err(read_failed(&path))?;
-        sink(offset, if is_zero(data) { &[] } else { data })?;
-    }
-    Ok(())
+    Ok((file, length))
 }
 
 /// Reads the first disk of a generation without a daemon, for the fuzz target.
@@ -147,6 +158,6 @@ pub fn read_backup_disk(
         Ok(())
     };
     Directory::own(path)
-        .and_then(|it| Chain::open(&it, name, 0, size_mib)?.read(None, &mut sink))
+        .and_then(|it| Chain::open(&it, name, 0, size_mib)?.read(0, None, &mut sink))
         .map_err(|error| error_chain(&error))
 }

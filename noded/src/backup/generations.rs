@@ -81,7 +81,7 @@ fn check_data(
 ) -> Result<()> {
     read_manifest(directory, name)?.1.into_iter().enumerate().try_for_each(|(index, size)| {
         let verified = verified.and_then(|it| Chain::open(directory, it, index, size).ok());
-        Chain::open(directory, name, index, size)?.read(verified, &mut |_, _| check_cancel(cancel))
+        Chain::open(directory, name, index, size)?.read(0, verified, &mut |_, _| check_cancel(cancel))
     })
 }
 

@@ -18,7 +18,10 @@ use super::{
         COPIED, L1_TABLE, Layer, OFFSET, REFCOUNT_BLOCK, REFCOUNT_TABLE, WINDOW, ZEROS, header, windows,
     },
 };
-use crate::storage::Space;
+use crate::{
+    page_cache::{self, WriteBehind},
+    storage::Space,
+};
 
 /// The number of clusters that a refcount block counts. Each block has the same position among its clusters.
 const COUNTED: u64 = CHUNK * 8;
@@ -28,6 +31,7 @@ const CLUSTERS_PER_CHECK: u64 = 16;
 pub(super) struct LayerWriter {
     layer: Layer,
     clusters: u64,
+    behind: WriteBehind,
 }
 
 /// Returns the number of clusters in the L1 table of a disk: one for each 4 TiB.
@@ -37,7 +41,7 @@ pub(super) fn l1_clusters(size: u64) -> u64 {
 
 impl LayerWriter {
     fn empty(layer: Layer) -> Self {
-        LayerWriter { clusters: L1_TABLE + l1_clusters(layer.size), layer }
+        LayerWriter { clusters: L1_TABLE + l1_clusters(layer.size), layer, behind: WriteBehind::default() }
     }
 
     pub(super) fn create(
@@ -83,12 +87,12 @@ impl LayerWriter {
         Ok(self.layer.file.write_all_at(data, offset).map_err(failed("write", &self.layer.path))?)
     }
 
-    fn sync(&self) -> Result<()> {
+    /// Makes the chunks so far durable.
+    pub(super) fn sync(&self) -> Result<()> {
         let Layer { file, path, .. } = &self.layer;
-        Ok(file
-            .set_len(self.clusters * CHUNK)
-            .and_then(|()| file.sync_all())
-            .map_err(failed("write", path))?)
+        file.set_len(self.clusters * CHUNK).and_then(|()| file.sync_all()).map_err(failed("write", path))?;
+        page_cache::evict_all(file);
+        Ok(())
     }
 
     /// Appends a cluster, unless that would take the last space from guests on the same file system.
@@ -113,7 +117,9 @@ impl LayerWriter {
         let entry = match (data, self.layer.entry(place)? & OFFSET) {
             (Some(data), offset) => {
                 let offset = if offset == 0 { self.allocate()? } else { offset };
-                self.write(offset, data).map(|()| offset | COPIED)?
+                self.write(offset, data)?;
+                self.behind.wrote(&self.layer.file, CHUNK).map_err(failed("write", &self.layer.path))?;
+                offset | COPIED
             }
             (None, 0) => ZEROS,
             (None, offset) => {

@@ -35,4 +35,7 @@ const _: () = assert!(CHUNK == crate::hypervisor::CAPTURE_GRANULARITY);
 type Result<T> = std::result::Result<T, BackupError>;
 
 /// A receiver of data at ascending offsets. A call without data reports progress, and lets it end the work.
-type Sink<'a> = &'a mut dyn FnMut(u64, &[u8]) -> Result<()>;
+pub(crate) type Sink<'a> = &'a mut dyn FnMut(u64, &[u8]) -> Result<()>;
+
+/// The same, but it also gets the number of bytes that were read to find this data.
+pub(crate) type CountingSink<'a> = &'a mut dyn FnMut(u64, &[u8], usize) -> Result<()>;

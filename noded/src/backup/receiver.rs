@@ -8,6 +8,7 @@ use super::{
     CHUNK, CHUNK_LEN, Result,
     directory::{Directory, IMAGE, SUMS},
     generations,
+    layer::Layer,
     layer_writer::LayerWriter,
     sums::{OF_ZEROS, SumsWriter, checksum},
 };
@@ -36,6 +37,27 @@ impl Receiver {
         let sums = SumsWriter::new(directory.create(&name.file(index, SUMS))?, name, index, parent.as_ref())?;
         let layer = LayerWriter::create(directory.create(&name.file(index, IMAGE))?, index, size, parent)?;
         Ok(Receiver { directory, layer, sums, rest: 0..size, received: 0 })
+    }
+
+    /// Continues a disk at what [`Receiver::flush`] has returned. Later chunks must get the same data again.
+    pub(super) fn resume(
+        directory: Directory,
+        name: &GenerationName,
+        index: usize,
+        (offset, sums_bytes): (u64, u64),
+    ) -> Result<Self> {
+        generations::staged_parent(&directory, name)?;
+        let layer = Layer::open(&directory, name, index)?;
+        let (rest, layer) = (offset..layer.size, LayerWriter::reopen(layer)?);
+        let sums = SumsWriter::resume(directory.path.join(name.file(index, SUMS)), sums_bytes)?;
+        Ok(Receiver { directory, layer, sums, rest, received: 0 })
+    }
+
+    /// Makes the chunks so far durable. Returns the offset at which they end, and the length of their checksums.
+    pub(crate) fn flush(&mut self) -> Result<(u64, u64)> {
+        self.layer.sync()?;
+        self.directory.sync()?;
+        Ok((self.rest.start, self.sums.flush()?))
     }
 
     /// Writes whole chunks. The last may be cut short if it is all zeros.

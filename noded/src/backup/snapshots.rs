@@ -1,11 +1,7 @@
 //! Creates the volumes of snapshots and rollbacks, as clones where the pool has them and else as copies, and the temporary
-//! copies of plain exports.
+//! copies of plain exports that an earlier release has planned.
 
-use std::{
-    os::unix::fs::MetadataExt,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{os::unix::fs::MetadataExt, sync::Arc};
 
 use muster_core::{
     calls::{Output, VolumeCopy},
@@ -14,17 +10,20 @@ use muster_core::{
 use muster_host::error_chain;
 use uuid::Uuid;
 
-use super::{Result, Sink, capture, error::check_cancel, generations::STAT_BLOCK_BYTES};
+use super::{
+    CountingSink, Result,
+    capture::{self, Reading},
+    error::check_cancel,
+    generations::STAT_BLOCK_BYTES,
+};
 use crate::{
     backup::BackupError,
     hypervisor::{CaptureRequest, HypervisorError},
-    image::{ImageWriter, Target, bytes_u64},
+    image::{ImageWriter, Target},
     node::Node,
-    progress::copied,
+    progress::Meter,
     storage::{FileDisks, MIB, Task, Volume},
 };
-
-const REPORT_PERIOD: Duration = Duration::from_millis(500);
 
 /// The handles of a [`VolumeCopy`].
 struct Pair {
@@ -63,23 +62,20 @@ impl Pair {
     }
 
     /// Replaces the content of the new volume by the data that `read` passes on.
-    fn fill(&self, task: Task<'_>, read: impl FnOnce(Sink<'_>) -> Result<()>) -> Result<()> {
-        let (size, begun) = (self.size_mib * MIB, Instant::now());
-        let (mut writer, mut written, mut reported) =
-            (ImageWriter::begin(self.to.open_write()?, Target::Disk(size), size)?, 0_u64, None);
-        read(&mut |offset, data| {
-            check_cancel(task.cancel)?;
-            if !data.is_empty() && written.is_multiple_of(MIB) {
-                self.to.directory().map_or(Ok(()), FileDisks::check_reserve)?;
-            }
-            if reported.is_none_or(|at: Instant| at.elapsed() > REPORT_PERIOD) {
-                reported = Some(Instant::now());
-                (task.tell)(copied(offset, size, written / begun.elapsed().as_secs().max(1)));
-            }
-            written += bytes_u64(data.len());
+    fn fill(
+        &self,
+        task: Task<'_>,
+        data_bytes: u64,
+        read: impl FnOnce(CountingSink<'_>) -> Result<()>,
+    ) -> Result<()> {
+        let (size, proceed) = (self.size_mib * MIB, &mut || !task.cancel.is_cancelled());
+        let mut writer = ImageWriter::begin(self.to.open_write()?, Target::Disk(size), size, proceed)?;
+        let mut meter = Meter::new(task, size, Some(data_bytes));
+        read(&mut |offset, data, read| {
+            meter.advance(offset, read)?;
             Ok(writer.piece(offset, data)?)
         })?;
-        (task.tell)(copied(size, size, written / begun.elapsed().as_secs().max(1)));
+        meter.finish();
         Ok(writer.end().map(drop)?)
     }
 }
@@ -95,9 +91,8 @@ fn prepare(node: &Node, copies: &[VolumeCopy], task: Task<'_>) -> Result<(Vec<Pa
 
 fn fill_from_capture(node: &Node, instance: Uuid, pairs: &[Pair], task: Task<'_>) -> Result<()> {
     pairs.iter().try_for_each(|pair| {
-        pair.fill(task, |sink| {
-            capture::read(node, instance, &pair.from.reference, (pair.size_mib, None), sink)
-        })
+        let mut disk = Reading::open(node, instance, &pair.from.reference, pair.size_mib, None)?;
+        pair.fill(task, disk.data_bytes(task.cancel)?, |sink| disk.read(0, sink))
     })
 }
 
@@ -179,8 +174,9 @@ pub(super) fn restore(node: &Node, copies: &[VolumeCopy], task: Task<'_>) -> Res
         to.flatten(*size_mib, task)?;
     }
     copied.iter().try_for_each(|pair| {
-        let source = capture::open_volume(node, &pair.from.reference, pair.size_mib)?;
-        pair.fill(task, |sink| source.changes(pair.size_mib * MIB, None, sink))
+        let (mut source, size) =
+            (capture::open_volume(node, &pair.from.reference, pair.size_mib)?, pair.size_mib * MIB);
+        pair.fill(task, source.data_bytes(size, task.cancel)?, |sink| source.changes(0..size, None, sink))
     })
 }
 

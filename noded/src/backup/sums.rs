@@ -17,7 +17,10 @@ use super::{
     directory::{Directory, SUMS},
     error::{damaged, read_failed},
 };
-use crate::image::is_zero;
+use crate::{
+    image::{bytes_u64, is_zero},
+    sparse,
+};
 
 pub(super) type Checksum = [u8; 32];
 pub(super) const CHECKSUM_BYTES: u64 = 32;
@@ -77,6 +80,10 @@ impl SumsReader {
         Ok(())
     }
 
+    pub(super) fn stamp(&self) -> Option<String> {
+        sparse::stamp(self.file.get_ref())
+    }
+
     /// Returns the next record, if its chunk is before `end`.
     pub(super) fn next_before(&mut self, end: u64) -> Result<Option<(u64, Checksum)>> {
         let record = self.next;
@@ -102,6 +109,23 @@ impl SumsWriter {
         writer.write(first_line(name, index, parent).as_bytes()).map(|()| writer)
     }
 
+    /// Continues a file after its first `length` bytes, which [`SumsWriter::flush`] has returned.
+    pub(super) fn resume(path: PathBuf, length: u64) -> Result<Self> {
+        let (file, mut hasher) = (
+            File::options().read(true).append(true).open(&path).map_err(failed("open", &path))?,
+            Sha256::new(),
+        );
+        let (mut buffer, mut left) = (vec![0; 1 << 16], length);
+        while left > 0 {
+            let part = &mut buffer[..usize::try_from(left).unwrap_or(usize::MAX).min(1 << 16)];
+            (&file).read_exact(part).map_err(read_failed(&path))?;
+            hasher.update(&*part);
+            left -= bytes_u64(part.len());
+        }
+        file.set_len(length).map_err(failed("truncate", &path))?;
+        Ok(SumsWriter { file: BufWriter::new(file), path, hasher })
+    }
+
     fn write(&mut self, bytes: &[u8]) -> Result<()> {
         self.hasher.update(bytes);
         Ok(self.file.write_all(bytes).map_err(failed("write", &self.path))?)
@@ -116,10 +140,12 @@ impl SumsWriter {
     /// Completes the file, and makes it durable.
     pub(super) fn finish(mut self) -> Result<()> {
         self.put((END, self.hasher.clone().finalize().into()))?;
-        Ok(self
-            .file
-            .flush()
-            .and_then(|()| self.file.get_ref().sync_all())
-            .map_err(failed("write", &self.path))?)
+        self.flush().map(drop)
+    }
+
+    /// Makes the records so far durable, and returns the length of the file.
+    pub(super) fn flush(&mut self) -> Result<u64> {
+        let flushed = self.file.flush().and_then(|()| self.file.get_ref().sync_all());
+        Ok(flushed.and_then(|()| self.file.get_ref().metadata()).map_err(failed("write", &self.path))?.len())
     }
 }

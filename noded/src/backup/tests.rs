@@ -30,6 +30,7 @@ use super::{
 use crate::{
     backup::BackupError,
     cancel::Cancel,
+    sparse::SparseFile,
     storage::{MIB, Task},
 };
 
@@ -94,10 +95,12 @@ impl Series {
                 .unwrap();
         }
         let (mut receiver, source) = (
-            Receiver::new(open(), &name, 0, size).unwrap(),
-            Source::Volume(File::open(self.raw(&content)).unwrap()),
+            Receiver::new(open(), &name, 0, size, false).unwrap(),
+            Source::Volume(SparseFile::new(File::open(self.raw(&content)).unwrap())),
         );
-        source.changes(size, Some(&baseline), &mut |offset, data| receiver.piece(offset, data)).unwrap();
+        source
+            .changes(0..size, Some(&baseline), &mut |offset, data, _| receiver.piece(offset, data))
+            .unwrap();
         receiver.finish().unwrap();
         let text = manifest::write(&export, &cluster.instances[&export.instance]);
         let stored_bytes = generations::publish(&open(), &name, &text, &cancel).unwrap().stored_bytes;
@@ -153,7 +156,7 @@ impl Series {
         generations::verify(
             &Directory::own(&self.path()).unwrap(),
             &names,
-            Task { tell: &drop, cancel: &Cancel::default() },
+            Task::new(&drop, &Cancel::default()),
         )
         .map_err(|it| it.to_string())
     }

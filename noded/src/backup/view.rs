@@ -13,6 +13,7 @@ use crate::{
     hypervisor::CapturedDisk,
     image::seek,
     nbd_client::{Extent, NbdClient},
+    sparse::SparseFile,
 };
 
 #[derive(Debug)]
@@ -23,15 +24,21 @@ pub(super) struct View {
     bitmap: Option<NbdClient>,
     /// The bitmap applies up to this offset, at which the disk ended in the previous generation.
     tracked: u64,
+    /// A thin volume, whose holes QEMU cannot see.
+    device: Option<SparseFile>,
     disk: Arc<CapturedDisk>,
 }
 
 impl View {
-    pub(super) fn open(disk: Arc<CapturedDisk>, tracked: u64) -> io::Result<Self> {
+    pub(super) fn open(
+        disk: Arc<CapturedDisk>,
+        tracked: u64,
+        device: Option<SparseFile>,
+    ) -> io::Result<Self> {
         let export = &disk.export;
         let bitmap =
             export.bitmap.as_deref().map(|name| NbdClient::connect(export, Some(name))).transpose()?;
-        Ok(View { client: NbdClient::connect(export, None)?, bitmap, tracked, disk })
+        Ok(View { client: NbdClient::connect(export, None)?, bitmap, tracked, device, disk })
     }
 
     pub(super) fn size(&self) -> u64 {
@@ -52,7 +59,12 @@ impl View {
 
     fn allocation(&mut self, offset: u64) -> io::Result<(Extent, u64)> {
         // In this order, because old data is saved before the guest may discard it.
-        Ok(match (self.client.extent(offset)?, seek(&self.disk.scratch, SeekFrom::Data(offset))?) {
+        let now = match self.device.as_mut().map(|it| it.next_data(offset)).transpose()? {
+            Some(data) if data.start > offset => (Extent::Zeros, data.start),
+            Some(data) => (Extent::Data, data.end),
+            None => self.client.extent(offset)?,
+        };
+        Ok(match (now, seek(&self.disk.scratch, SeekFrom::Data(offset))?) {
             ((Extent::Zeros, _), Some(saved)) if saved == offset => (Extent::Data, offset + 1),
             ((Extent::Zeros, end), Some(saved)) => (Extent::Zeros, end.min(saved)),
             (extent, _) => extent,

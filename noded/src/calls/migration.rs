@@ -19,7 +19,7 @@ use crate::{
 pub(super) fn perform(
     call: &MigrationCall,
     on: &Node,
-    Task { tell, cancel }: Task<'_>,
+    Task { tell, cancel, .. }: Task<'_>,
 ) -> Result<Output, String> {
     match call {
         MigrationCall::Machine { instance, standby, bandwidth_mib_s, .. } => {

@@ -6,7 +6,7 @@
 //! | `file` | opening and validating a raw or qcow2 file |
 //! | `sandbox`, `qemu_img` | running unprivileged programs on a file |
 //! | `unpack` | turning a compressed file, an archive or another disk format into raw or qcow2 |
-//! | `install`, `sparse` | writing an image to a disk |
+//! | `install` | writing an image to a disk |
 //! | `store`, `receive`, `partial` | the node's directory of uploaded images |
 //! | `service` | the gRPC service that transfers them |
 
@@ -22,7 +22,6 @@ mod raw;
 mod receive;
 mod sandbox;
 mod service;
-mod sparse;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -13,10 +13,9 @@ use super::{
     bytes::ReadAt,
     error::{ImageFileError, Refusal},
     format::HEAD_BYTES,
-    sparse::data_runs,
     store::PARTIAL,
 };
-use crate::image::bytes_u64;
+use crate::image::{bytes_u64, data_runs};
 
 /// Unpacking leaves a twentieth of the file system to the guests' disks, and at most this.
 const RESERVE_BYTES_MAX: u64 = 1 << 30;

@@ -9,7 +9,7 @@
 use std::{
     fs::{self, File},
     io,
-    os::unix::fs::MetadataExt,
+    os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
@@ -17,7 +17,8 @@ use std::{
 
 use muster_core::os_image::{OsImage, Sha256Hex};
 use muster_host::{
-    FileError, error_chain, failed, hex_of, lock, remove_file, remove_file_durably, sync_dir,
+    FileError, MODE_PUBLIC, error_chain, failed, hex_of, lock, make_private_dir, remove_file,
+    remove_file_durably, sync_dir,
     tasks::{self, Task},
 };
 use sha2::{Digest, Sha256};
@@ -140,6 +141,45 @@ impl ImageStore {
     /// Returns the path of an image that this node has.
     pub(crate) fn find(&self, image: Uuid) -> Result<PathBuf, ImageFileError> {
         Some(self.image_path(image)).filter(|path| path.exists()).ok_or(ImageFileError::NoImage)
+    }
+
+    /// Opens an image that this node has, and returns its length.
+    pub(crate) fn open_read(&self, image: Uuid) -> Result<(File, u64), ImageFileError> {
+        let path = self.find(image)?;
+        let opened = File::open(&path).and_then(|file| file.metadata().map(|it| (file, it.len())));
+        Ok(opened.map_err(failed("open", &path))?)
+    }
+
+    fn partial_path(&self, job: u64) -> PathBuf {
+        self.directory.join(format!("job-{job}{PARTIAL}"))
+    }
+
+    /// Opens or creates the file into which a job copies an image from another node.
+    pub(crate) fn open_partial(&self, job: u64) -> Result<File, ImageFileError> {
+        make_private_dir(&self.directory)?;
+        let opened =
+            File::options().read(true).write(true).create(true).truncate(false).open(self.partial_path(job));
+        // The directory keeps others out, and programs must be able to reopen the descriptor that they are given.
+        let opened = opened
+            .and_then(|file| file.set_permissions(fs::Permissions::from_mode(MODE_PUBLIC)).map(|()| file));
+        opened.map_err(ImageFileError::writing(&self.directory))
+    }
+
+    /// Turns that file into the image, if it has its digest.
+    pub(crate) fn adopt_partial(
+        &self,
+        job: u64,
+        image: &OsImage,
+        cancel: &Cancel,
+    ) -> Result<(), ImageFileError> {
+        let path = self.partial_path(job);
+        let file = File::open(&path).map_err(failed("open", &path))?;
+        check_digest(&image.content.sha256, &digest(&file, &path, cancel)?)?;
+        Ok(self.rename(&path, &self.image_path(image.uuid))?)
+    }
+
+    pub(crate) fn remove_partial(&self, job: u64) -> Result<(), FileError> {
+        remove_file(&self.partial_path(job))
     }
 
     pub(super) fn rename(&self, from: &Path, to: &Path) -> Result<(), FileError> {

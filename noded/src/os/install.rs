@@ -19,7 +19,12 @@ use super::{
     script::Run,
     secrets::Secrets,
 };
-use crate::{cancel::Cancel, images, progress::ProgressFn, storage::DiskStores};
+use crate::{
+    cancel::Cancel,
+    images,
+    progress::ProgressFn,
+    storage::{DiskStores, Task},
+};
 
 /// `verify` only looks at its variables.
 const VERIFY_TIME_MAX: Duration = Duration::from_secs(120);
@@ -51,7 +56,8 @@ impl Oses {
             }
             Installer::Image(image) => {
                 let failed = |source| OsError::Image { name: os.clone(), source: Box::new(source) };
-                images::install(&self.sandbox, image, guest, disks, tell, cancel).map_err(failed)?;
+                images::install(&self.sandbox, image, guest, disks, Task::new(tell, cancel))
+                    .map_err(failed)?;
             }
             Installer::Nothing => {}
         }

@@ -6,8 +6,11 @@ use muster_proto::{convert::backup::manifest_paths, v1};
 use tokio::{sync::Semaphore, task::spawn_blocking};
 use tonic::Status;
 
-use super::{image_ref::image_status, task_status};
-use crate::backup::{BackupError, external, inventory};
+use super::task_status;
+use crate::{
+    backup::{BackupError, external, inventory},
+    copying::endpoint::image_status,
+};
 
 /// A mount that hangs blocks at most this many threads. The master's time limit ends the wait for one.
 static READERS: Semaphore = Semaphore::const_new(8);

@@ -1,12 +1,16 @@
 //! The interface that every kind of pool implements.
 
 use std::{
+    fs::File,
+    ops::Range,
+    os::fd::AsRawFd,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use muster_core::storage::{Pool, VolumeRef};
 use muster_proto::v1;
+use rustix::fs::StatVfs;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
@@ -65,8 +69,12 @@ impl Space {
     pub(super) fn of(folder: &Path) -> Result<Space, StorageError> {
         let space = rustix::fs::statvfs(folder)
             .map_err(|errno| super::failed("query the free space in", folder)(errno.into()))?;
+        Ok(Space::counted(&space))
+    }
+
+    fn counted(space: &StatVfs) -> Space {
         let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
-        Ok(Space { total: bytes(space.f_blocks), free: bytes(space.f_bavail) })
+        Space { total: bytes(space.f_blocks), free: bytes(space.f_bavail) }
     }
 
     /// Returns the free space with which guests can go on for a while. With less, a resumed guest would soon pause again.
@@ -76,11 +84,25 @@ impl Space {
 
     /// Fails if a directory has less, so that a snapshot or a backup never takes the last space.
     pub(crate) fn check_reserve(folder: &Path) -> Result<(), StorageError> {
-        let space = Space::of(folder)?;
-        if space.free >= space.reserve() {
+        Space::of(folder)?.check(|| folder.to_owned())
+    }
+
+    /// Does the same for the file system of an open file. A device has none, and FUSE reports no size.
+    pub(crate) fn check_reserve_for(file: &File) -> Result<(), StorageError> {
+        let space = rustix::fs::fstatvfs(file).ok().filter(|_| file.metadata().is_ok_and(|it| it.is_file()));
+        let folder = || {
+            let path = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap_or_default();
+            path.parent().unwrap_or(&path).to_owned()
+        };
+        space.map_or(Ok(()), |space| Space::counted(&space).check(folder))
+    }
+
+    fn check(self, folder: impl FnOnce() -> PathBuf) -> Result<(), StorageError> {
+        if self.free >= self.reserve() {
             return Ok(());
         }
-        let (folder, free, reserve) = (folder.display(), space.free / MIB, space.reserve().div_ceil(MIB));
+        let (folder, free, reserve) =
+            (folder().display().to_string(), self.free / MIB, self.reserve().div_ceil(MIB));
         Err(StorageError::Refused(format!(
             "not enough space in {folder}: {free} MiB are free, and {reserve} MiB are reserved for guests"
         )))
@@ -136,11 +158,20 @@ impl Context {
     }
 }
 
-/// The progress callback and the cancellation of a long call.
+/// The progress callback, the cancellation and the bandwidth limit of a long call.
 #[derive(Clone, Copy)]
 pub(crate) struct Task<'a> {
     pub(crate) tell: ProgressFn<'a>,
     pub(crate) cancel: &'a Cancel,
+    /// In MiB/s; 0 for no limit.
+    pub(crate) bandwidth: u32,
+}
+
+impl<'a> Task<'a> {
+    /// Returns a task without a bandwidth limit.
+    pub(crate) fn new(tell: ProgressFn<'a>, cancel: &'a Cancel) -> Self {
+        Task { tell, cancel, bandwidth: 0 }
+    }
 }
 
 /// The driver of one pool. Calls block, and never two run at once for one volume. Each may be repeated after it has
@@ -163,6 +194,11 @@ pub(super) trait PoolDriver: Send + Sync {
 
     /// Makes a volume usable on this node, and returns its address and its size in bytes.
     fn attach(&self, volume: &VolumeRef) -> Result<(DiskAddress, u64), StorageError>;
+
+    /// Lists the ascending ranges outside which an attached block device reads as zeros, if the pool can tell.
+    fn data_ranges(&self, _volume: &VolumeRef, _device: &File) -> Option<Vec<Range<u64>>> {
+        None
+    }
 
     /// Undoes `attach`, and keeps the data.
     fn detach(&self, _volume: &VolumeRef) -> Result<(), StorageError> {

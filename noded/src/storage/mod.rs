@@ -35,7 +35,12 @@ pub(crate) use self::{
     tool::Tool,
     volume::Volume,
 };
-pub use self::{ext::parse_attach_output, lvm::parse_lvm_report, rbd::private_ceph_conf, stores::DiskStores};
+pub use self::{
+    ext::parse_attach_output,
+    lvm::{parse_lvm_report, parse_thin_delta},
+    rbd::private_ceph_conf,
+    stores::DiskStores,
+};
 
 use crate::{
     cancel::{Cancel, ENDED},

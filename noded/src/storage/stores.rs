@@ -64,6 +64,7 @@ impl Lease {
 impl Drop for Lease {
     fn drop(&mut self) {
         for volume in &self.0 {
+            volume.attachment.is_blank.store(false, Ordering::SeqCst);
             volume.attachment.leases.fetch_sub(1, Ordering::SeqCst);
         }
     }
@@ -231,7 +232,7 @@ impl DiskStores {
                     error_chain(&error)
                 ));
             }
-            let (mut known, Attachment { state, leases }) = (lock(&self.known), &*volume.attachment);
+            let (mut known, Attachment { state, leases, .. }) = (lock(&self.known), &*volume.attachment);
             let is_current =
                 known.get(name).is_some_and(|it| Arc::ptr_eq(&it.attachment, &volume.attachment));
             if is_current
@@ -266,7 +267,7 @@ impl DiskStores {
 impl DiskStores {
     /// Creates a file in the pool `file`.
     pub(crate) fn create(&self, name: Uuid, size_mib: u64) -> Result<Vec<String>, StorageError> {
-        self.of(name)?.create(size_mib, Task { tell: &drop, cancel: &crate::Cancel::default() })
+        self.of(name)?.create(size_mib, Task::new(&drop, &crate::Cancel::default()))
     }
 }
 

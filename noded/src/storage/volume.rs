@@ -9,7 +9,7 @@ use std::{
     path::PathBuf,
     sync::{
         Arc, Mutex, MutexGuard,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
 };
 
@@ -23,8 +23,11 @@ use super::{
     driver::{Access, Context, DiskAddress, PoolDriver, Task},
     failed, fuse,
 };
+use crate::sparse::{self, SparseFile};
 
 pub(super) const FORMAT: JsonFormat = JsonFormat { version: 1 };
+/// The extension of the runtime file by which a driver says that it has zeroed a whole device. Attaching removes it.
+pub(super) const BLANK: &str = "blank";
 
 /// The stored form of an attachment.
 #[derive(Serialize, Deserialize)]
@@ -58,6 +61,8 @@ pub(super) struct Attachment {
     pub(super) state: Mutex<State>,
     /// The number of calls that use the volume.
     pub(super) leases: AtomicUsize,
+    /// Whether the present call is the first to have attached it since it was zeroed.
+    pub(super) is_blank: AtomicBool,
 }
 
 /// A handle of a volume, which may not exist. Its methods block.
@@ -195,12 +200,28 @@ impl Volume {
         self.detach(&mut state)
     }
 
+    fn take_blank_marker(&self) -> Result<(), StorageError> {
+        let marker = self.context.file(&self.reference, BLANK);
+        if self.reference.info.is_some() && marker.exists() {
+            remove_file(&marker)?;
+            // The end of the lease resets it.
+            self.attachment
+                .is_blank
+                .store(self.attachment.leases.load(Ordering::SeqCst) > 0, Ordering::SeqCst);
+        }
+        Ok(())
+    }
+
     /// Attaches it if it is not, and changes the access. Without one, a closed volume is opened exclusively.
     pub(crate) fn attach(&self, access: Option<Access>) -> Result<(DiskAddress, u64), StorageError> {
         let mut state = self.state();
         let (address, bytes) = match state.attached.clone() {
             Some(attached) => attached,
-            None => self.record(&mut state).and_then(|()| self.driver.attach(&self.reference))?,
+            None => {
+                self.record(&mut state)?;
+                self.take_blank_marker()?;
+                self.driver.attach(&self.reference)?
+            }
         };
         self.check_size(bytes, 0)?;
         let access =
@@ -240,10 +261,30 @@ impl Volume {
         File::open(address.path()).map_err(failed("open", address.path()))
     }
 
-    /// Opens it for reading and writing. The caller must keep its length.
-    pub(crate) fn open_write(&self) -> Result<File, StorageError> {
+    /// Opens it for reading, with what is known of its holes.
+    pub(crate) fn open_sparse(&self) -> Result<SparseFile, StorageError> {
+        self.with_holes(self.open_read()?)
+    }
+
+    /// Opens it for writing too. The caller must keep its length.
+    pub(crate) fn open_write(&self) -> Result<SparseFile, StorageError> {
         let address = self.local_address()?;
-        File::options().read(true).write(true).open(address.path()).map_err(failed("open", address.path()))
+        let file = File::options().read(true).write(true).open(address.path());
+        self.with_holes(file.map_err(failed("open", address.path()))?)
+    }
+
+    fn with_holes(&self, file: File) -> Result<SparseFile, StorageError> {
+        let is_blank = self.attachment.is_blank.swap(false, Ordering::SeqCst);
+        let data = if is_blank { Some(Vec::new()) } else { self.driver.data_ranges(&self.reference, &file) };
+        Ok(match data {
+            Some(data) => SparseFile::with_data(file, data),
+            None => SparseFile::new(file),
+        })
+    }
+
+    /// Returns a text that changes with its content. There is none where another host may write unnoticed.
+    pub(crate) fn stamp(&self, opened: &File) -> Option<String> {
+        sparse::stamp(opened).filter(|_| self.directory().is_some() || !self.reference.is_shared())
     }
 
     /// Keeps its local address valid until [`Volume::deactivate`].

@@ -99,6 +99,7 @@ impl Bench {
             job_id: self.calls,
             call: Some(call.clone().into()),
             pools: vec![(&self.pool).into()],
+            copy_bandwidth: 0,
         };
         self.program.node().await.execute(request).await.unwrap().into_inner()
     }

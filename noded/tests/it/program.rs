@@ -129,6 +129,7 @@ impl Program {
             job_id,
             call,
             pools: Default::default(),
+            copy_bandwidth: 0,
         };
         Ok(self.node().await.execute(request).await?.into_inner())
     }

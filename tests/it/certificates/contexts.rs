@@ -69,6 +69,7 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
     ask!(
         "NodeService/Execute",
         v1::ExecuteRequest {
+            copy_bandwidth: 0,
             context: context.clone(),
             call_id: "900/0/1".to_owned(),
             job_id: 900,

@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 106] = [
+const TABLE: [(&str, Callers); 108] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -130,6 +130,8 @@ const TABLE: [(&str, Callers); 106] = [
     ("/muster.v1.NodeImageService/SendImage", MASTERS),
     ("/muster.v1.NodeImageService/CheckImage", MASTERS),
     ("/muster.v1.NodeImageService/DeleteImage", MASTERS),
+    ("/muster.v1.TransferService/Offer", MASTERS),
+    ("/muster.v1.TransferService/Pull", MASTERS),
     ("/muster.v1.NodeCommandService/Run", MASTERS),
     ("/muster.v1.NodeCommandService/PutFile", MASTERS),
 ];
@@ -198,9 +200,16 @@ fn is_as_expected(path: &str, role: &str, expected: Expected, answer: &Result<()
 
 /// Whether the method is one that a master calls on nodes.
 fn of_a_node(path: &str) -> bool {
-    ["AgentService", "HookService", "NodeService", "NodeImageService", "NodeCommandService"]
-        .iter()
-        .any(|service| path.contains(service))
+    [
+        "AgentService",
+        "HookService",
+        "NodeService",
+        "NodeImageService",
+        "TransferService",
+        "NodeCommandService",
+    ]
+    .iter()
+    .any(|service| path.contains(service))
 }
 
 /// What a caller of each role shows; all of them are known everywhere where they ever will be.

@@ -258,7 +258,7 @@ mod tests {
     }
 
     fn resize(disks: &DiskStores, disk: Uuid, size_mib: u64) -> Result<(), StorageError> {
-        disks.resize(&disk.into(), size_mib, Task { tell: &drop, cancel: &Cancel::default() })
+        disks.resize(&disk.into(), size_mib, Task::new(&drop, &Cancel::default()))
     }
 
     #[test]
@@ -266,7 +266,7 @@ mod tests {
         use std::os::unix::fs::FileExt;
         let (_folder, disks) = store();
         disks.create(DISK, 64).unwrap();
-        disks.of(DISK).unwrap().open_write().unwrap().write_all_at(b"kept", 0).unwrap();
+        disks.of(DISK).unwrap().open_write().unwrap().file().write_all_at(b"kept", 0).unwrap();
         disks.create(DISK, 64).unwrap();
         let mut content = [0; 4];
         disks.of(DISK).unwrap().open_read().unwrap().read_exact_at(&mut content, 0).unwrap();
@@ -279,12 +279,12 @@ mod tests {
         use std::os::unix::fs::FileExt;
         let (_folder, disks) = store();
         disks.create(DISK, 1).unwrap();
-        disks.of(DISK).unwrap().open_write().unwrap().write_all_at(b"kept", MIB - 4).unwrap();
+        disks.of(DISK).unwrap().open_write().unwrap().file().write_all_at(b"kept", MIB - 4).unwrap();
         for size_mib in [3, 3, 1, 2] {
             resize(&disks, DISK, size_mib).unwrap();
             assert_eq!(disks.own().list().unwrap().own[0].bytes, size_mib * MIB);
         }
-        disks.of(DISK).unwrap().open_write().unwrap().write_all_at(&[0; 9], 2 * MIB - 9).unwrap();
+        disks.of(DISK).unwrap().open_write().unwrap().file().write_all_at(&[0; 9], 2 * MIB - 9).unwrap();
         resize(&disks, DISK, 1).unwrap();
         let refused = resize(&disks, DISK, 0);
         assert!(matches!(refused, Err(StorageError::HoldsData { disk: DISK, size_mib: 0 })));

@@ -1,7 +1,6 @@
 //! Exports as directories: `<uuid>.staging/` while being written, renamed to `<uuid>/` when complete.
 
 use std::{
-    collections::BTreeMap,
     fs::{self, File, OpenOptions},
     io,
     path::{Path, PathBuf},
@@ -12,9 +11,14 @@ use uuid::Uuid;
 
 use super::{
     super::{ExportStore, ImageName, Listing, StorageError, file_uuid, names, sync_dir},
-    checksums::{self, CHECKSUMS, DigestError},
+    checksums::{self, CHECKSUMS, Hashing, Method},
 };
-use crate::{cancel::Cancel, progress::ProgressFn, storage::failed};
+use crate::{
+    cancel::Cancel,
+    progress::{Meter, ProgressFn},
+    sparse::SparseFile,
+    storage::{Task, failed},
+};
 
 /// The file that describes an export.
 pub(crate) const MANIFEST: &str = "manifest.json";
@@ -53,24 +57,32 @@ impl FileExports {
         self.folder.join(format!("{export}{STAGING}"))
     }
 
-    /// The digests of all images in an export's directory.
-    fn digests(
+    fn images(folder: &Path) -> Result<Vec<String>, StorageError> {
+        let mut images = names(folder).map_err(failed("list", folder))?;
+        images.retain(|name| ImageName::parse(name).is_ok());
+        Ok(images)
+    }
+
+    /// Returns the name and the digest of an image's entry. Without a method, it chooses one and writes the chunk list.
+    fn digest(
         export: Uuid,
         folder: &Path,
-        tell: ProgressFn<'_>,
-        cancel: &Cancel,
-    ) -> Result<BTreeMap<String, String>, StorageError> {
-        let images = names(folder).map_err(failed("list", folder))?.into_iter();
-        let digest = |name: String| {
-            let path = folder.join(&name);
-            let file = File::open(&path).map_err(failed("open", &path))?;
-            match checksums::digest(&file, tell, cancel) {
-                Ok(digest) => Ok((name, digest)),
-                Err(DigestError::Read(source)) => Err(failed("read", &path)(source)),
-                Err(DigestError::Cancelled) => Err(StorageError::Cancelled(export)),
-            }
-        };
-        images.filter(|name| ImageName::parse(name).is_ok()).map(digest).collect()
+        name: &str,
+        known: Option<Method>,
+        task: Task<'_>,
+    ) -> Result<(String, String), StorageError> {
+        let path = folder.join(name);
+        let mut image = SparseFile::new(File::open(&path).map_err(failed("open", &path))?);
+        let length = image.file().metadata().map_err(failed("inspect", &path))?.len();
+        let method = known.unwrap_or_else(|| Method::choose(&mut image, length));
+        let list = folder.join(method.entry(name));
+        let created = (known.is_none() && method == Method::Chunks).then(|| File::create(&list)).transpose();
+        let mut hashing = Hashing::new(image, length, method, created.map_err(failed("create", &list))?);
+        let mut meter = Meter::new(task, length, hashing.bytes);
+        while let Some((offset, data)) = hashing.next().map_err(failed("compute the checksum of", &path))? {
+            meter.advance(offset, data.len()).map_err(|_| StorageError::Cancelled(export))?;
+        }
+        Ok((method.entry(name), hashing.finish().map_err(failed("write", &list))?))
     }
 
     fn sync_folder(&self) -> Result<(), StorageError> {
@@ -107,7 +119,8 @@ impl ExportStore for FileExports {
         if !exists(&staged)? {
             return Err(StorageError::NoExport { what: "staged export", export });
         }
-        let digests = Self::digests(export, &staged, tell, cancel)?;
+        let digest = |name: &String| Self::digest(export, &staged, name, None, Task::new(tell, cancel));
+        let digests = Self::images(&staged)?.iter().map(digest).collect::<Result<_, _>>()?;
         for (name, text) in [(CHECKSUMS, checksums::text(&digests).as_str()), (MANIFEST, manifest)] {
             let path = staged.join(name);
             write_atomic(&path, text.as_bytes(), MODE_PRIVATE)
@@ -129,20 +142,19 @@ impl ExportStore for FileExports {
         let path = published.join(CHECKSUMS);
         let damaged = |name: &str, why| StorageError::DamagedImage { export, name: name.to_owned(), why };
         let text = fs::read_to_string(&path).map_err(failed("read", &path))?;
-        let expected =
+        let mut expected =
             checksums::parse(&text).ok_or_else(|| damaged(CHECKSUMS, "it is not a list of checksums"))?;
-        let found = Self::digests(export, &published, tell, cancel)?;
-        for (name, digest) in &expected {
-            match found.get(name) {
-                Some(found) if found == digest => {}
-                Some(_) => return Err(damaged(name, "its checksum does not match SHA256SUMS")),
-                None => return Err(damaged(name, "it is missing")),
+        for name in Self::images(&published)? {
+            let (method, digest) = Method::take(&mut expected, &name)
+                .ok_or_else(|| damaged(&name, "it has no checksum in SHA256SUMS"))?;
+            if Self::digest(export, &published, &name, Some(method), Task::new(tell, cancel))?.1 != digest {
+                return Err(damaged(&name, "its checksum does not match SHA256SUMS"));
             }
         }
-        match found.keys().find(|name| !expected.contains_key(*name)) {
-            Some(name) => Err(damaged(name, "it has no checksum in SHA256SUMS")),
-            None => Ok(()),
-        }
+        expected
+            .keys()
+            .next()
+            .map_or(Ok(()), |name| Err(damaged(name.trim_end_matches(checksums::CHUNKS), "it is missing")))
     }
 
     fn remove(&self, export: Uuid) -> Result<(), StorageError> {

@@ -2,16 +2,18 @@
 
 use std::{
     fs::File,
+    ops::Range,
     path::PathBuf,
     time::{Duration, Instant},
 };
 
 use muster_core::storage::VolumeRef;
+use muster_host::error_chain;
 use muster_proto::v1;
 
 use super::{
     report::{COLUMNS, LogicalVolume, parse_group, parse_lvm_report},
-    space,
+    space, thin_map,
 };
 use crate::{
     cancel::ENDED,
@@ -21,6 +23,7 @@ use crate::{
         driver::{Cloning, Context, DiskAddress, PoolDriver, Task},
         failed,
         tool::{Tool, while_busy},
+        volume::BLANK,
     },
 };
 
@@ -146,7 +149,11 @@ impl Lvm {
             volume,
             "lvchange",
             &["--addtag", &format!("{CLEAN}={end}"), "--deltag", &format!("{CLEAN}={start}")],
-        )
+        )?;
+        if start == 0 {
+            let _only_saves_zeroing_it_again = File::create(self.0.file(volume, BLANK));
+        }
+        Ok(())
     }
 
     /// Refuses a thick volume of which its disk would use a part that is not marked clean.
@@ -265,6 +272,18 @@ impl PoolDriver for Lvm {
         let found = self.existing(volume)?;
         self.check_clean(volume, &found)?;
         device::inspect(&self.activate(volume, &found)?)
+    }
+
+    fn data_ranges(&self, volume: &VolumeRef, device: &File) -> Option<Vec<Range<u64>>> {
+        self.0.pool.param("thinpool")?;
+        let warn = |error: &StorageError| {
+            tracing::warn!(
+                volume = self.full_name(volume),
+                error = error_chain(error),
+                "cannot find the holes of a thin volume, so all of it is read"
+            );
+        };
+        thin_map::data_ranges(&self.0, device).inspect_err(warn).ok()
     }
 
     fn detach(&self, volume: &VolumeRef) -> Result<(), StorageError> {

@@ -71,9 +71,8 @@ impl Capturer {
         nodes::add_roots(guest, client, node).await?;
         let _scratch = ScratchVolume(scratch.clone());
         let size_mib = graph::size(guest, client, &node.key.node()).await?.div_ceil(MIB);
-        let created = scratch
-            .remove()
-            .and_then(|_| scratch.create(size_mib, Task { tell: &drop, cancel: &Cancel::default() }));
+        let created =
+            scratch.remove().and_then(|_| scratch.create(size_mib, Task::new(&drop, &Cancel::default())));
         let address = created.and_then(|_| scratch.address()).map_err(disk_error(guest))?;
         self.volumes.users.give(guest.instance, address.path())?;
         nodes::add_filter(guest, client, node, &address).await?;

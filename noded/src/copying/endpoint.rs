@@ -1,12 +1,8 @@
-//! The disk or export image that a transfer reads or writes.
+//! The disk, backup or uploaded image that a transfer reads or writes.
 
-use std::{
-    fs::File,
-    ops::ControlFlow,
-    time::{Duration, Instant},
-};
+use std::fs::File;
 
-use muster_core::{calls::BackupImage, storage::VolumeRef};
+use muster_core::{calls::BackupImage, os_image::OsImage, storage::VolumeRef};
 use muster_host::error_chain;
 use muster_proto::v1::{self, image_ref};
 use tonic::Status;
@@ -15,63 +11,26 @@ use uuid::Uuid;
 use crate::{
     backup::{
         BackupError,
-        streams::{self, Writer},
+        streams::{Flushed, Reader, Writer},
     },
     calls::uuid,
-    image::{ImageError, ImageWriter, Target, is_zero, read_data},
+    cancel::Cancel,
+    image::{ImageError, ImageWriter, Target},
     node::Node,
-    progress::data_bytes,
+    sparse::SparseFile,
     storage::{ImageName, Lease, PoolSet, StorageError},
 };
 
-pub(super) enum Image {
+pub(crate) enum Image {
     Disk(VolumeRef, Lease),
     Export(Uuid, ImageName),
     Backup(BackupImage, Lease),
-}
-
-/// A block device has no holes. Some of its zeros are sent all the same, as a sign of life.
-const ZEROS_PERIOD: Duration = Duration::from_millis(500);
-
-pub(super) enum Reader {
-    Raw(File, u64),
-    Backup(BackupImage),
-}
-
-impl Reader {
-    pub(super) fn length(&self) -> u64 {
-        match self {
-            Reader::Raw(_, length) => *length,
-            Reader::Backup(image) => streams::length(image),
-        }
-    }
-
-    /// Hands the data to `piece` in order, until that breaks. Blocks.
-    pub(super) fn read(
-        self,
-        node: &Node,
-        mut piece: impl FnMut(u64, Vec<u8>) -> ControlFlow<()>,
-    ) -> Result<(), Status> {
-        let (file, length) = match self {
-            Reader::Raw(file, length) => (file, length),
-            Reader::Backup(image) => {
-                return streams::read(node, &image, piece).map_err(|error| image_status(&error));
-            }
-        };
-        let mut sent = Instant::now();
-        let read = read_data(&file, length, |offset, data| {
-            if is_zero(&data) && sent.elapsed() < ZEROS_PERIOD {
-                return ControlFlow::Continue(());
-            }
-            sent = Instant::now();
-            piece(offset, data)
-        });
-        read.map_err(|error| Status::internal(format!("could not read the image: {error}")))
-    }
+    /// With the job, after which a partial copy is named.
+    Uploaded(OsImage, u64),
 }
 
 impl Image {
-    pub(super) fn parse(node: &Node, pools: &PoolSet, wire: Option<v1::ImageRef>) -> Result<Self, Status> {
+    pub(crate) fn parse(node: &Node, pools: &PoolSet, wire: Option<v1::ImageRef>) -> Result<Self, Status> {
         let v1::ImageRef { image, volume } = wire.unwrap_or_default();
         match image.ok_or_else(|| Status::invalid_argument("the image is missing"))? {
             image_ref::Image::DiskUuid(disk) => {
@@ -99,23 +58,40 @@ impl Image {
         }
     }
 
-    /// Returns its reader, and the amount of its data if that is known.
-    pub(super) fn open_read(&self, node: &Node) -> Result<(Reader, Option<u64>), StorageError> {
-        let (file, length) = match self {
-            Image::Disk(disk, _) => {
-                node.disks.of_volume(disk).and_then(|it| Ok((it.open_read()?, it.size()?)))?
+    /// Opens it, and counts its data. Blocks.
+    pub(crate) fn open_read(&self, node: &Node, cancel: &Cancel) -> Result<Reader, Status> {
+        let opened = match self {
+            Image::Disk(disk, _) => node.disks.of_volume(disk).and_then(|volume| {
+                let image = volume.open_sparse()?;
+                let stamp = volume.stamp(image.file());
+                Ok(Reader::raw(image, volume.size()?, stamp))
+            }),
+            Image::Export(export, name) => {
+                node.exports.open_read(*export, name).map(|(file, length)| Reader::of_file(file, length))
             }
-            Image::Export(export, name) => node.exports.open_read(*export, name)?,
-            Image::Backup(image, _) => return Ok((Reader::Backup(image.clone()), None)),
+            Image::Backup(image, _) => {
+                return Reader::open(node, image, cancel).map_err(|error| image_status(&error));
+            }
+            Image::Uploaded(image, _) => {
+                let (file, length) = node.oses.images.open_read(image.uuid)?;
+                Ok(Reader::of_file(file, length))
+            }
         };
-        let data_bytes = data_bytes(&file, length);
-        Ok((Reader::Raw(file, length), data_bytes))
+        opened.map_err(|error| storage_status(&error))
     }
 
-    pub(super) fn open_write(&self, node: &Node, length: u64) -> Result<Writer, Status> {
+    /// Clears it for an image of `length` bytes while `proceed` returns true, or continues from where it was flushed. Blocks.
+    pub(crate) fn open_write(
+        &self,
+        node: &Node,
+        length: u64,
+        from: Option<Flushed>,
+        proceed: &mut dyn FnMut() -> bool,
+    ) -> Result<Writer, Status> {
+        let own = |file: File| (SparseFile::new(file), Target::File);
         let opened = match self {
             Image::Backup(image, _) => {
-                return streams::writer(node, image, length).map_err(|error| image_status(&error));
+                return Writer::open(node, image, length, from).map_err(|error| image_status(&error));
             }
             Image::Disk(disk, _) => {
                 let forgotten =
@@ -126,24 +102,41 @@ impl Image {
                     .map_err(|error| Status::failed_precondition(error_chain(&error)))?;
                 node.disks.of_volume(disk).and_then(|it| Ok((it.open_write()?, Target::Disk(it.size()?))))
             }
-            Image::Export(export, name) => {
-                node.exports.open_write(*export, name).map(|file| (file, Target::File))
+            Image::Export(export, name) => node
+                .exports
+                .open_write(*export, name)
+                .and_then(|file| node.exports.sync(*export).map(|()| own(file))),
+            Image::Uploaded(image, _) if length != image.content.file_bytes => {
+                return Err(Status::data_loss(format!(
+                    "the file has {length} bytes instead of {}",
+                    image.content.file_bytes
+                )));
             }
+            Image::Uploaded(_, job) => Ok(own(node.oses.images.open_partial(*job)?)),
         };
-        let (file, target) = opened.map_err(|error| storage_status(&error))?;
-        ImageWriter::begin(file, target, length).map(Writer::Raw).map_err(|error| image_status(&error.into()))
+        let (file, kind) = opened.map_err(|error| storage_status(&error))?;
+        let writer = match from {
+            None => ImageWriter::begin(file, kind, length, proceed)
+                .map_err(|error| image_status(&error.into()))?,
+            Some(_) if kind == Target::File && !file.file().metadata().is_ok_and(|it| it.len() == length) => {
+                return Err(Status::not_found("the partial file is gone"));
+            }
+            Some(from) => ImageWriter::resume(file, length, from.offset),
+        };
+        Ok(Writer::Raw(Box::new(writer)))
     }
 
-    /// Makes the image's name durable, where it is new.
-    pub(super) fn sync(&self, node: &Node) -> Result<(), StorageError> {
-        match self {
-            Image::Disk(..) | Image::Backup(..) => Ok(()),
-            Image::Export(export, _) => node.exports.sync(*export),
+    /// Completes what was written, and returns the number of bytes of data. Blocks.
+    pub(crate) fn finish(&self, node: &Node, writer: Writer, cancel: &Cancel) -> Result<u64, Status> {
+        let written = writer.end().map_err(|error| image_status(&error))?;
+        if let Image::Uploaded(image, job) = self {
+            node.oses.images.adopt_partial(*job, image, cancel)?;
         }
+        Ok(written)
     }
 
     /// Detaches a volume whose file has been closed. Blocks; a failure is retried in the background.
-    pub(super) fn close(self, node: &Node) {
+    pub(crate) fn close(self, node: &Node) {
         let (Image::Disk(_, lease) | Image::Backup(_, lease)) = self else { return };
         let volumes = Vec::from_iter(lease.volumes().iter().map(|volume| volume.reference.name));
         drop(lease);
@@ -151,7 +144,7 @@ impl Image {
     }
 }
 
-pub(super) fn storage_status(error: &StorageError) -> Status {
+pub(crate) fn storage_status(error: &StorageError) -> Status {
     let text = error_chain(error);
     match error {
         StorageError::NoDisk(_) | StorageError::NoExport { .. } | StorageError::NoImage { .. } => {
@@ -172,7 +165,7 @@ pub(super) fn storage_status(error: &StorageError) -> Status {
     }
 }
 
-pub(super) fn image_status(error: &BackupError) -> Status {
+pub(crate) fn image_status(error: &BackupError) -> Status {
     let text = error_chain(error);
     match error {
         BackupError::Storage(error) => storage_status(error),
@@ -185,6 +178,7 @@ pub(super) fn image_status(error: &BackupError) -> Status {
         BackupError::Damaged { .. } | BackupError::Refused(_) | BackupError::File(_) => {
             Status::failed_precondition(text)
         }
-        BackupError::Cancelled => Status::aborted(text),
+        BackupError::Image(ImageError::Full(error)) => storage_status(error),
+        BackupError::Cancelled | BackupError::Image(ImageError::Cancelled) => Status::aborted(text),
     }
 }
