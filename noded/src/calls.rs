@@ -28,7 +28,6 @@ use crate::{
     network::add_deferred_routes,
     node::Node,
     os::OsError,
-    progress::ProgressFn,
     share::{ShareProbe, wait_for_locks},
     storage::{PoolSet, Task},
     volume_calls,
@@ -136,7 +135,7 @@ fn dispatch(
         }
         NodeCall::Backup(call) => backup::calls::perform(call, on, job, task).map_err(|it| error_chain(&it)),
         NodeCall::Ganeti(call) => ganeti::perform(call, on, task).map(warned).map_err(|it| error_chain(&*it)),
-        NodeCall::Mirror(call) => mirror(on, call, tell, cancel),
+        NodeCall::Mirror(call) => mirror(on, call, task),
         NodeCall::Migration(call) => migration::perform(call, on, task),
     }
 }
@@ -168,7 +167,11 @@ fn create(on: &Node, volume: &VolumeRef, size_mib: u64, task: Task<'_>) -> Resul
     created.map(warned).map_err(|error| explain_share(on, [&volume.pool], error_chain(&error)))
 }
 
-fn mirror(on: &Node, call: &MirrorCall, tell: ProgressFn<'_>, cancel: &Cancel) -> Result<Output, String> {
+fn mirror(
+    on: &Node,
+    call: &MirrorCall,
+    Task { tell, cancel, bandwidth }: Task<'_>,
+) -> Result<Output, String> {
     match call {
         MirrorCall::Serve { copies, peer, listen, write_back, guard, resync, .. } => {
             let disks: Vec<Uuid> = copies.iter().map(|(copy, _)| *copy).collect();
@@ -205,6 +208,7 @@ fn mirror(on: &Node, call: &MirrorCall, tell: ProgressFn<'_>, cancel: &Cancel) -
                 sync: *sync,
                 wait: *wait,
                 guard: *guard,
+                bandwidth,
             };
             done(mirroring(on)?.mirror(*instance, &target, tell, cancel))
         }

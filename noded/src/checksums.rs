@@ -1,58 +1,81 @@
 //! Finds the blocks in which a disk differs from its replica, without sending their data.
 //!
 //! The replica's node listens for one authenticated connection. For each byte that the primary sends, it answers with the
-//! SHA-256 digests of the next [`BATCH_BYTES`]. Both nodes read their files at the same time.
+//! SHA-256 digests of the next [`BATCH_BYTES`]. Both nodes read their files at the same time, and neither its holes. Where
+//! the replica has only zeros, as a new one does, the primary hashes nothing and names the data of its disk.
 
 use std::{
-    fs::File,
     io,
     net::{IpAddr, SocketAddr},
-    num::NonZeroU64,
     ops::Range,
-    os::unix::fs::FileExt,
-    sync::Arc,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
+use muster_host::{Throttle, lock};
 use muster_proto::transport::{DataChannel, DataPeer};
-use rustix::{
-    fs::{Advice, SeekFrom},
-    io::Errno,
-};
 use sha2::{Digest, Sha256};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
     task::spawn_blocking,
-    time::timeout,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    hypervisor::CAPTURE_GRANULARITY,
+    image::is_zero,
+    page_cache,
+    sparse::{SparseFile, push_merged},
 };
 
 const BLOCK_BYTES: usize = 1 << 20;
 const BATCH_BYTES: u64 = 64 << 20;
 const DIGEST_BYTES: usize = 32;
+/// The batches that are requested at once while both sides have holes.
+const EMPTY_BATCHES: u64 = 16;
 /// How long the port stays open for a primary, which may have no need for it.
 const OFFER_LIMIT: Duration = Duration::from_secs(120);
 const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 /// How long either side may take for a batch.
 const BATCH_LIMIT: Duration = Duration::from_secs(120);
 
-/// A volume that is hashed batch by batch.
+/// A volume that is read batch by batch.
 pub(crate) struct Hasher {
-    file: Arc<File>,
+    file: Arc<Mutex<SparseFile>>,
     rest: Range<u64>,
+    /// The end of the hole after the last batch that was read.
+    hole_end: u64,
 }
 
 impl Hasher {
-    pub(crate) fn new(file: File, bytes: u64) -> Self {
-        Hasher { file: Arc::new(file), rest: 0..bytes }
+    pub(crate) fn new(file: SparseFile, bytes: u64) -> Self {
+        Hasher { file: Arc::new(Mutex::new(file)), rest: 0..bytes, hole_end: 0 }
     }
 
-    /// Returns the next batch, and the digests of its blocks.
-    async fn next(&mut self) -> io::Result<(Range<u64>, Vec<u8>)> {
-        let (file, batch) =
-            (self.file.clone(), self.rest.start..self.rest.end.min(self.rest.start + BATCH_BYTES));
+    /// Returns the next batch, and whether it is known to be a hole.
+    fn advance(&mut self) -> (Range<u64>, bool) {
+        let batch = self.rest.start..self.rest.end.min(self.rest.start + BATCH_BYTES);
         self.rest.start = batch.end;
-        spawn_blocking(move || Ok((batch.clone(), digests(&file, batch)?))).await?
+        let is_hole = batch.end <= self.hole_end;
+        (batch, is_hole)
+    }
+
+    async fn read<T: Send + 'static>(
+        &mut self,
+        batch: Range<u64>,
+        work: impl FnOnce(&mut SparseFile, Range<u64>) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let file = Arc::clone(&self.file);
+        let read = spawn_blocking(move || {
+            let mut file = lock(&file);
+            // QEMU writes past the page cache, which must not answer these reads.
+            page_cache::evict(file.file(), batch.clone());
+            Ok::<_, io::Error>((work(&mut file, batch.clone())?, file.next_data(batch.end)?.start))
+        });
+        let (result, hole_end) = read.await??;
+        self.hole_end = hole_end;
+        Ok(result)
     }
 }
 
@@ -61,27 +84,25 @@ fn blocks(batch: Range<u64>) -> impl Iterator<Item = Range<u64>> {
     starts.clone().zip(starts.skip(1).chain([batch.end])).map(|(start, end)| start..end)
 }
 
-/// Hashes the blocks of a batch. The digest of a block of zeros is all zeros, so that holes need not be read.
-fn digests(file: &File, batch: Range<u64>) -> io::Result<Vec<u8>> {
-    let (mut digests, mut buffer, zeros) = (Vec::new(), vec![0; BLOCK_BYTES], vec![0; BLOCK_BYTES]);
-    // QEMU writes past the page cache, which must neither answer these reads nor fill up with them.
-    let uncache =
-        || rustix::fs::fadvise(file, batch.start, NonZeroU64::new(batch.end - batch.start), Advice::DontNeed);
-    uncache()?;
-    for block in blocks(batch.clone()) {
-        let data_at = rustix::fs::seek(file, SeekFrom::Data(block.start));
-        let is_hole = data_at.map_or_else(|error| error == Errno::NXIO, |at| at >= block.end);
-        let length =
-            if is_hole { 0 } else { usize::try_from(block.end - block.start).unwrap_or(BLOCK_BYTES) };
-        let data = &mut buffer[..length];
-        file.read_exact_at(data, block.start)?;
-        digests.extend(if *data == zeros[..length] {
-            [0; DIGEST_BYTES]
-        } else {
-            Sha256::digest(data).into()
-        });
+/// Returns the digests of a batch that is all zeros.
+fn zeros(batch: Range<u64>) -> Vec<u8> {
+    vec![0; usize::try_from(batch.end - batch.start).unwrap_or(0).div_ceil(BLOCK_BYTES) * DIGEST_BYTES]
+}
+
+/// Hashes a block. The digest of zeros is all zeros, so holes need not be read.
+fn digest(file: &mut SparseFile, block: Range<u64>, buffer: &mut [u8]) -> io::Result<[u8; DIGEST_BYTES]> {
+    let is_hole = file.data_in(block.clone(), 1)?.is_none();
+    let data = &mut buffer
+        [..if is_hole { 0 } else { usize::try_from(block.end - block.start).unwrap_or(BLOCK_BYTES) }];
+    file.read_at(block.start, data)?;
+    Ok(if is_zero(data) { [0; DIGEST_BYTES] } else { Sha256::digest(&*data).into() })
+}
+
+fn digests(file: &mut SparseFile, batch: Range<u64>) -> io::Result<Vec<u8>> {
+    let (mut digests, mut buffer) = (Vec::new(), vec![0; BLOCK_BYTES]);
+    for block in blocks(batch) {
+        digests.extend(digest(file, block, &mut buffer)?);
     }
-    uncache()?;
     Ok(digests)
 }
 
@@ -113,7 +134,11 @@ async fn answer(mut channel: DataChannel, mut replica: Hasher) -> io::Result<()>
     while !replica.rest.is_empty() {
         let batch = async {
             channel.read_u8().await?;
-            channel.write_all(&replica.next().await?.1).await?;
+            let digests = match replica.advance() {
+                (batch, true) => zeros(batch),
+                (batch, false) => replica.read(batch, digests).await?,
+            };
+            channel.write_all(&digests).await?;
             channel.flush().await
         };
         timeout(BATCH_LIMIT, batch).await??;
@@ -125,61 +150,97 @@ async fn answer(mut channel: DataChannel, mut replica: Hasher) -> io::Result<()>
 pub(crate) struct Comparison {
     disk: Hasher,
     channel: DataChannel,
+    /// The end of the batches that were requested.
+    requested: u64,
+    throttle: Throttle,
 }
 
 impl Comparison {
-    pub(crate) async fn connect(disk: Hasher, at: SocketAddr, peer: &DataPeer) -> io::Result<Self> {
+    /// Connects to the replica's node. Each side then reads at most `bandwidth` MiB/s, or any amount for 0.
+    pub(crate) async fn connect(
+        disk: Hasher,
+        at: SocketAddr,
+        peer: &DataPeer,
+        bandwidth: u32,
+    ) -> io::Result<Self> {
         let connect = async {
             let stream = TcpStream::connect(at).await?;
             stream.set_nodelay(true)?;
             peer.connect(stream).await.map_err(io::Error::other)
         };
-        Ok(Comparison { disk, channel: timeout(HANDSHAKE_LIMIT, connect).await?? })
+        let channel = timeout(HANDSHAKE_LIMIT, connect).await??;
+        Ok(Comparison { disk, channel, requested: 0, throttle: Throttle::new(bandwidth) })
+    }
+
+    /// Requests the batches up to an offset. The replica's node would reset a connection that asks for more than it has.
+    async fn request(&mut self, end: u64) -> io::Result<()> {
+        let count = end.min(self.disk.rest.end).saturating_sub(self.requested).div_ceil(BATCH_BYTES);
+        self.requested += count * BATCH_BYTES;
+        self.channel.write_all(&vec![0; usize::try_from(count).unwrap_or(0)]).await?;
+        self.channel.flush().await
     }
 
     /// Compares the next batch. Returns its end, and the ranges in it that differ.
     pub(crate) async fn next(&mut self) -> io::Result<(u64, Vec<Range<u64>>)> {
+        let (batch, is_hole) = self.disk.advance();
         let compare = async {
-            self.channel.write_u8(0).await?;
-            self.channel.flush().await?;
-            let (batch, own) = self.disk.next().await?;
-            let mut other = vec![0; own.len()];
+            let mut other = zeros(batch.clone());
+            self.request(batch.end).await?;
             self.channel.read_exact(&mut other).await?;
-            Ok((batch.end, differences(batch, &own, &other)))
+            let is_empty = is_hole && is_zero(&other);
+            if self.requested <= batch.end {
+                self.request(batch.end + BATCH_BYTES * if is_empty { EMPTY_BATCHES } else { 1 }).await?;
+            }
+            if is_empty {
+                return Ok((Vec::new(), 0));
+            }
+            self.disk.read(batch.clone(), move |file, batch| differences(file, batch, &other)).await
         };
-        timeout(BATCH_LIMIT, compare).await?
+        let (ranges, read) = timeout(BATCH_LIMIT, compare).await??;
+        if let Some(pause) = self.throttle.charge(usize::try_from(read).unwrap_or(0)) {
+            sleep(pause).await;
+        }
+        Ok((batch.end, ranges))
     }
 }
 
-fn differences(batch: Range<u64>, own: &[u8], other: &[u8]) -> Vec<Range<u64>> {
-    let pairs = own.chunks(DIGEST_BYTES).zip(other.chunks(DIGEST_BYTES));
-    let mut ranges: Vec<Range<u64>> = Vec::new();
-    for (block, _) in blocks(batch).zip(pairs).filter(|(_, (own, other))| own != other) {
-        match ranges.last_mut() {
-            Some(last) if last.end == block.start => last.end = block.end,
-            Some(_) | None => ranges.push(block),
-        }
+/// Lists the ranges of a batch in which a disk differs from a replica with these digests. Also returns the bytes that either
+/// side has read.
+fn differences(file: &mut SparseFile, batch: Range<u64>, other: &[u8]) -> io::Result<(Vec<Range<u64>>, u64)> {
+    let (mut ranges, mut read, mut buffer) = (Vec::new(), 0, vec![0; BLOCK_BYTES]);
+    for (block, other) in blocks(batch).zip(other.chunks(DIGEST_BYTES)) {
+        let (differing, bytes) = match is_zero(other) {
+            true => file.nonzero(block, CAPTURE_GRANULARITY)?,
+            false => {
+                let differs = digest(file, block.clone(), &mut buffer)? != other;
+                (Vec::from_iter(differs.then(|| block.clone())), block.end - block.start)
+            }
+        };
+        differing.into_iter().for_each(|range| push_merged(&mut ranges, range));
+        read += bytes;
     }
-    ranges
+    Ok((ranges, read))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::FileExt;
+
     use super::*;
 
     #[test]
-    fn holes_equal_zeros_and_adjacent_differences_are_merged() {
+    fn holes_equal_zeros_and_only_data_is_sent_to_a_hole() {
         const MIB: u64 = 1 << 20;
         let size = 6 * MIB + 512;
-        let [own, other] =
-            [&[(0, 0), (MIB, 1), (4 * MIB, 7)][..], &[(3 * MIB - 1, 1), (4 * MIB, 7), (size - 1, 1)]].map(
-                |bytes| {
+        let [mut own, mut other] =
+            [&[(2 * MIB - 1, 1), (4 * MIB, 7)][..], &[(0, 0), (3 * MIB - 1, 1), (4 * MIB, 7), (size - 1, 1)]]
+                .map(|bytes| {
                     let file = tempfile::tempfile().unwrap();
                     file.set_len(size).unwrap();
                     bytes.iter().for_each(|(at, byte)| file.write_all_at(&[*byte], *at).unwrap());
-                    digests(&file, 0..size).unwrap()
-                },
-            );
-        assert_eq!(differences(0..size, &own, &other), [MIB..3 * MIB, 6 * MIB..size]);
+                    SparseFile::new(file)
+                });
+        let (ranges, _) = differences(&mut own, 0..size, &digests(&mut other, 0..size).unwrap()).unwrap();
+        assert_eq!(ranges, [2 * MIB - CAPTURE_GRANULARITY..3 * MIB, 6 * MIB..size]);
     }
 }

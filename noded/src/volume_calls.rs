@@ -145,7 +145,7 @@ pub(crate) fn perform(
         VolumeCall::Fence { node, volumes } => each(volumes, &|it| it.fence(node.as_str()))?,
         VolumeCall::MoveStart(disks) => {
             let opened = || record_clients(on, disks.instance, disks.volumes.iter().map(|(_, new)| new));
-            match moves(disks.instance).start_move(disks, &opened, task.tell, task.cancel) {
+            match moves(disks.instance).start_move(disks, &opened, task.bandwidth, task.tell, task.cancel) {
                 Err(error @ HypervisorError::NotRunning(_)) => {
                     return Err(format!("{error}: start the instance or shut it down first").into());
                 }

@@ -16,11 +16,12 @@ pub enum MoveEnd {
 /// Calls block, and may be repeated.
 pub trait DiskMoves {
     /// Copies the disks while the guest runs, and leaves it paused with identical old and new volumes. `opened` is called
-    /// once the guest has the new ones open. After a failure, the move must be aborted.
+    /// once the guest has the new ones open. `bandwidth` is in MiB/s, or 0. After a failure, the move must be aborted.
     fn start_move(
         &self,
         disks: &DiskMove,
         opened: &dyn Fn() -> Result<(), StorageError>,
+        bandwidth: u32,
         tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError>;

@@ -186,6 +186,7 @@ impl DiskMoves for Fake {
         &self,
         disks: &DiskMove,
         _: &dyn Fn() -> Result<(), StorageError>,
+        _: u32,
         _: ProgressFn<'_>,
         _: &Cancel,
     ) -> Result<(), HypervisorError> {

@@ -317,6 +317,8 @@ pub struct MirrorTarget {
     pub wait: bool,
     /// The write guard that each mirror gets once it is ready.
     pub guard: Option<Guard>,
+    /// The limit of the initial copy in MiB/s; 0 for none.
+    pub bandwidth: u32,
 }
 
 /// The mirror status of one replica.

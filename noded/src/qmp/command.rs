@@ -296,6 +296,8 @@ pub(crate) struct MirrorOptions {
     pub(crate) filter_node_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) granularity: Option<u64>,
+    /// The limit of the initial copy in bytes per second; 0 for none.
+    pub(crate) speed: u64,
 }
 
 /// Starts a synchronous mirror that never ends by itself.
@@ -310,13 +312,19 @@ pub(crate) fn blockdev_mirror(options: &MirrorOptions) -> Command {
 }
 
 /// Starts a job that copies the chunks of a bitmap from its node, and never ends by itself.
-pub(crate) fn blockdev_backup(id: &str, chunks: &Bitmap, target: &str, filter: &str) -> Command {
+pub(crate) fn blockdev_backup(
+    id: &str,
+    chunks: &Bitmap,
+    target: &str,
+    filter: &str,
+    mib_per_s: u32,
+) -> Command {
     let arguments = json!({
         "job-id": id, "device": chunks.node, "target": target, "filter-node-name": filter,
         "sync": "bitmap", "bitmap": chunks.name, "bitmap-mode": "never",
-        "auto-finalize": false, "auto-dismiss": false,
-        // The guest's writes wait behind these requests.
-        "x-perf": { "max-workers": 8, "max-chunk": 1 << 20 },
+        "auto-finalize": false, "auto-dismiss": false, "speed": u64::from(mib_per_s) << 20,
+        // The writes of all guests with a replica on that node wait behind these requests, and it has up to eight resyncs.
+        "x-perf": { "max-workers": 2, "max-chunk": 1 << 20 },
     });
     Command::action("blockdev-backup", arguments)
 }

@@ -20,6 +20,14 @@ pub(crate) fn disk(name: &str, address: &DiskAddress) -> Value {
     node
 }
 
+/// Describes a node above one with `detect-zeroes=unmap`. It turns the zeros that QEMU copies into ordinary writes, which then
+/// become holes instead of being allocated.
+pub(crate) fn unmapping(below: Value) -> Value {
+    let mut node = json!({ "driver": "blkdebug", "opt-write-zero": 1 << 30 });
+    node["image"] = below;
+    node
+}
+
 /// Sets the asynchronous I/O interface of such a node. Only files and devices have one.
 pub(crate) fn set_aio(node: &mut Value, aio: DiskAio) {
     if node.get("filename").is_some() {

@@ -43,6 +43,7 @@ impl Serving {
         }
         let listen = |(peer, address)| {
             let peer = DataPeer::new(&self.certificates, peer).map_err(io::Error::other)?;
+            let file = volume.open_sparse().map_err(io::Error::other)?;
             let replica = Hasher::new(file, volume.size().map_err(io::Error::other)?);
             self.runtime.block_on(checksums::offer(replica, address, peer))
         };

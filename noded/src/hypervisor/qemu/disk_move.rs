@@ -26,6 +26,7 @@ use super::{
     guest::{Guest, ask},
     guests::Guests,
     mirror,
+    move_fill::{self, MoveFill, STALL_LIMIT},
     record::{Moving, read_record, write_record},
     run_state::Reason,
     stack::Stack,
@@ -40,15 +41,14 @@ use crate::{
         command::{self, InitialCopy, MirrorOptions},
         reply::{BlockJob, JobStatus},
     },
-    storage::StorageError,
+    storage::{StorageError, Task},
 };
 
 const JOB: &str = "move-job";
+const FILTER: &str = "move-top";
 const REPORT_PERIOD: Duration = Duration::from_millis(500);
 /// Between two looks while the guest is paused.
 const PAUSED_PERIOD: Duration = Duration::from_millis(2);
-/// A copy that does not advance for so long is given up.
-const STALL_LIMIT: Duration = Duration::from_secs(3600);
 
 fn failed(guest: &Guest, words: String) -> HypervisorError {
     HypervisorError::Control { instance: guest.instance, words }
@@ -141,8 +141,11 @@ async fn settle(guest: &Guest, disks: &DiskMove, end: MoveEnd) -> Result<(), Hyp
         return Ok(());
     }
     let client = guest.control().await?;
-    let stack = Stack::lock(guest, &client).await;
     let open = graph::disks(guest, &client).await?;
+    for (old, new) in disks.volumes.iter().filter(|(old, _)| node_of(&open, *old).is_ok()) {
+        move_fill::remove(guest, &client, *old, new.name).await?;
+    }
+    let stack = Stack::lock(guest, &client).await;
     for (old, new) in &disks.volumes {
         if let Ok(source) = node_of(&open, *old) {
             stack.detach_mirror(source, &job_id(new)).await?;
@@ -176,25 +179,29 @@ pub(super) struct DiskMover {
 }
 
 impl DiskMover {
-    /// Opens a disk's new volume and starts the copy, as far as an interrupted call has not.
+    /// Opens a disk's new volume and starts its mirror, as far as an interrupted call has not. Returns the copy of the disk's
+    /// data, unless the mirror does that too.
     async fn begin_copy(
         &self,
         guest: &Guest,
         client: &Qmp,
         old: Uuid,
         new: &VolumeRef,
-    ) -> Result<(), HypervisorError> {
+        bandwidth: u32,
+    ) -> Result<Option<MoveFill>, HypervisorError> {
         let (open, key) = (graph::disks(guest, client).await?, DiskKey::of(new.name));
         let (source, job) = (node_of(&open, old)?, job_id(new));
+        let spec = guest.spec().ok_or(HotplugError::NoRecord)?;
+        let disk =
+            spec.disks.iter().find(|disk| disk.volume.name == old).ok_or(HotplugError::NotOpen(old))?;
+        let disk = DiskSpec { volume: new.clone(), ..disk.clone() };
+        let node = self.volumes.block_node(guest, &disk).await?;
+        let fill = MoveFill::prepare(&self.volumes, guest, (source, old), new, &node)?;
         if node_of(&open, new.name).is_err() {
-            let spec = guest.spec().ok_or(HotplugError::NoRecord)?;
-            let disk =
-                spec.disks.iter().find(|disk| disk.volume.name == old).ok_or(HotplugError::NotOpen(old))?;
-            let disk = DiskSpec { volume: new.clone(), ..disk.clone() };
             mirror::remove_mirrors_of(guest, old).await?;
             self.volumes.allow_writes(guest, &disk).await?;
             graph::inherit_device(guest, source, new.name)?;
-            ask(guest, client, command::blockdev_add(self.volumes.block_node(guest, &disk).await?)).await?;
+            ask(guest, client, command::blockdev_add(node)).await?;
         }
         if block_jobs::list(guest, client, &job).await?.is_empty() {
             let options = MirrorOptions {
@@ -202,13 +209,20 @@ impl DiskMover {
                 device: source.key.node(),
                 target: key.node(),
                 // `full` would first zero the target, without progress and without a way to cancel.
-                sync: InitialCopy::Top,
-                filter_node_name: None,
+                sync: if fill.is_some() { InitialCopy::None } else { InitialCopy::Top },
+                filter_node_name: Some(format!("{FILTER}{key}")),
                 granularity: None,
+                speed: u64::from(bandwidth) << 20,
             };
             Stack::lock(guest, client).await.start_mirror(&options).await?;
+        } else if fill.is_none() && MoveFill::applies(source, new) {
+            // The earlier call may have started the mirror without an initial copy.
+            return Err(failed(
+                guest,
+                format!("the file of disk {old} was deleted or replaced during the copy"),
+            ));
         }
-        Ok(())
+        Ok(fill)
     }
 }
 
@@ -217,6 +231,7 @@ impl DiskMoves for DiskMover {
         &self,
         disks: &DiskMove,
         opened: &dyn Fn() -> Result<(), StorageError>,
+        bandwidth: u32,
         tell: ProgressFn<'_>,
         cancel: &Cancel,
     ) -> Result<(), HypervisorError> {
@@ -232,12 +247,19 @@ impl DiskMoves for DiskMover {
                 Some(_) | None => {}
             }
             save(&guest, &Moving { targets: targets(disks), paused: false })?;
+            let mut fills = Vec::new();
             for (old, new) in &disks.volumes {
-                self.begin_copy(&guest, &client, *old, new).await?;
+                fills.extend(self.begin_copy(&guest, &client, *old, new, bandwidth).await?);
             }
             opened().map_err(|source| HypervisorError::Disk { instance, source })?;
+            let copy = async {
+                for fill in fills {
+                    fill.run(&guest, &client, Task { tell, cancel, bandwidth }).await?;
+                }
+                wait_until_ready(&guest, &client, disks.volumes.len(), tell).await
+            };
             tokio::select! {
-                ready = wait_until_ready(&guest, &client, disks.volumes.len(), tell) => ready?,
+                ready = copy => ready?,
                 () = cancel.told() => return Err(HypervisorError::Cancelled(instance)),
             }
             switch(&guest, &client, disks).await

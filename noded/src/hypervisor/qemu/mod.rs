@@ -39,6 +39,7 @@ mod media;
 mod migration;
 mod mirror;
 mod monitor;
+mod move_fill;
 mod probe;
 mod procfs;
 mod quiesce;

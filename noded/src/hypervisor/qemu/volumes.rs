@@ -1,5 +1,7 @@
 //! Makes volumes accessible to a guest's QEMU, which runs as a user of its own.
 
+use std::{fs, os::unix::fs::MetadataExt, path::PathBuf};
+
 use muster_core::spec::DiskSpec;
 use serde_json::Value;
 use uuid::Uuid;
@@ -38,6 +40,17 @@ impl Volumes {
         let hv = guest.spec().map(|spec| spec.hv.clone()).unwrap_or_default();
         let volume = disk_io::resolve(&self.users, &hv, disk, self.give_disk(guest.instance, disk)?).await;
         Ok(argv::block::node(&hv, &DiskKey::of(disk.volume.name), &volume))
+    }
+
+    /// Returns the volume of a guest's disk, if this daemon would read what the guest does. Its file may have been deleted or
+    /// replaced, and then only QEMU can copy it.
+    pub(super) fn open_disk_of(&self, guest: &Guest, disk: Uuid) -> Option<crate::storage::Volume> {
+        let volume = self.stores.of(disk).ok()?;
+        let DiskAddress::File(path) = volume.address().ok()? else { return Some(volume) };
+        let identity = |path: PathBuf| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+        let (named, qemu) = (identity(path)?, process::find(&guest.files.pid)?);
+        let mut open = fs::read_dir(format!("/proc/{}/fd", qemu.pid)).ok()?.flatten();
+        open.any(|fd| identity(fd.path()) == Some(named)).then_some(volume)
     }
 
     /// Raises QEMU's file size limit so that it can write a volume to its end. Returns the volume's size in bytes.

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
-use super::{connection, resync};
+use super::{connection, fill};
 use crate::{
     hypervisor::{
         HypervisorError,
@@ -176,14 +176,15 @@ fn granularity(bytes: u64) -> u64 {
     bytes.div_ceil(CHUNKS_MAX).next_power_of_two().clamp(GRANULARITY_MIN, GRANULARITY_MAX)
 }
 
-/// Starts to mirror a disk of so many bytes to a replica that is connected.
+/// Starts to mirror a disk of so many bytes to a replica that is connected. With `full`, it first copies all of the disk at
+/// that many MiB/s.
 pub(super) async fn begin(
     guest: &Guest,
     client: &Qmp,
     disk: &DiskNode,
     copy: Uuid,
     bytes: u64,
-    full: bool,
+    full: Option<u32>,
 ) -> Result<(), HypervisorError> {
     let names = Names::of(copy);
     let stack = Stack::lock(guest, client).await;
@@ -196,7 +197,7 @@ pub(super) async fn begin(
     };
     // `top` copies all of a raw disk, including its holes. `full` would first zero the whole replica. That pass is
     // redundant and reports no progress, so a large replica would seem to hang.
-    let sync = if full { InitialCopy::Top } else { InitialCopy::None };
+    let sync = if full.is_some() { InitialCopy::Top } else { InitialCopy::None };
     let options = MirrorOptions {
         job_id: names.job,
         device,
@@ -204,6 +205,7 @@ pub(super) async fn begin(
         sync,
         filter_node_name: Some(names.filter),
         granularity: Some(granularity(bytes)),
+        speed: u64::from(full.unwrap_or(0)) << 20,
     };
     stack.start_mirror(&options).await
 }
@@ -246,7 +248,7 @@ pub(super) async fn end(
         cut(client, copy).await;
     }
     let stack = Stack::lock(guest, client).await;
-    resync::remove_parts(&stack, copy).await?;
+    fill::remove_parts(&stack, copy).await?;
     let mut complete = false;
     let state = state(guest, client, &names.job).await?;
     if let Job::Ready { .. } = state {

@@ -9,6 +9,7 @@
 mod bitmaps;
 mod calls;
 mod connection;
+pub(super) mod fill;
 mod job;
 mod lease;
 mod liveness;

@@ -24,8 +24,9 @@ use crate::{
         },
     },
     nbd_handshake::greets,
-    progress::{ProgressFn, copied},
+    progress::{ProgressFn, copied, copied_data},
     qmp::{Qmp, command, reply::VmStatus},
+    storage::Volume,
 };
 
 /// Between two reports of progress.
@@ -150,9 +151,12 @@ impl Mirroring {
         // The replica of a variable store is written back, so it may lose what it has acknowledged.
         let is_store = is_firmware_store(guest, node);
         let offer = link.offer.filter(|_| !is_store);
-        let resync = offer
-            .filter(|_| target.sync == Sync::Full)
-            .and_then(|ResyncOffer { lineage, checksum_port }| Some((lineage, checksum_port?)));
+        // The disks share the limit.
+        let bandwidth = target.bandwidth.div_ceil(u32::try_from(target.links.len()).unwrap_or(1));
+        let resync =
+            offer.filter(|_| target.sync == Sync::Full).and_then(|ResyncOffer { lineage, checksum_port }| {
+                Some((lineage, checksum_port?, self.volumes.open_disk_of(guest, disk)?))
+            });
         let status = if resync.is_some() { Status::Resyncing } else { Status::Syncing };
         let at = (peer.address, peer.port);
         self.records.put(
@@ -164,37 +168,35 @@ impl Mirroring {
         }
         let bytes = graph::size(guest, client, &Names::of(copy).node).await?;
         self.match_replica_size(guest, client, node, disk, bytes).await?;
-        let Some((lineage, port)) = resync else {
+        let Some((lineage, port, volume)) = resync else {
             bitmaps::reset(guest, client, node, copy, offer.map(|offer| offer.lineage)).await?;
-            return job::begin(guest, client, node, copy, bytes, target.sync == Sync::Full || is_store).await;
+            let full = (target.sync == Sync::Full || is_store).then_some(bandwidth);
+            return job::begin(guest, client, node, copy, bytes, full).await;
         };
-        let changes = match bitmaps::find(guest, client, copy, lineage).await? {
+        let pair = bitmaps::find(guest, client, copy, lineage).await?;
+        if pair.is_none() {
+            bitmaps::reset(guest, client, node, copy, Some(lineage)).await?;
+        }
+        job::begin(guest, client, node, copy, bytes, None).await?;
+        let changes = match pair {
             Some(pair) => Changes::Bitmaps(pair),
-            None => {
-                bitmaps::reset(guest, client, node, copy, Some(lineage)).await?;
-                self.checksums(instance, (disk, bytes), peer.name, port)?
-            }
+            None => self.checksums(instance, (&volume, bytes), peer.name, port)?,
         };
-        job::begin(guest, client, node, copy, bytes, false).await?;
         let connection = peer.node(copy, &Names::of(copy).backup_node);
         let (guest, client) = (Arc::clone(guest), Arc::clone(client));
-        Resync { guest, client, disk, copy, bytes, server: at.into(), connection }.spawn(changes);
+        Resync { guest, client, disk, copy, bytes, server: at.into(), connection, bandwidth }.spawn(changes);
         Ok(())
     }
 
+    /// Prepares a comparison. The mirror must be running, so that it forwards every write which the map of holes lacks.
     fn checksums(
         &self,
         instance: Uuid,
-        (disk, bytes): (Uuid, u64),
+        (disk, bytes): (&Volume, u64),
         peer: &str,
         port: u16,
     ) -> Result<Changes, HypervisorError> {
-        let file = self
-            .volumes
-            .stores
-            .of(disk)
-            .and_then(|it| it.open_read())
-            .map_err(|source| HypervisorError::Disk { instance, source })?;
+        let file = disk.open_sparse().map_err(|source| HypervisorError::Disk { instance, source })?;
         let peer = DataPeer::new(&self.certificates, peer);
         let peer =
             peer.map_err(|error| refused(instance, format!("cannot load the data certificate: {error}")))?;
@@ -231,6 +233,7 @@ impl Mirroring {
                 let (done, total) = copies
                     .iter()
                     .fold((0, 0), |(done, total), copy| (done + copy.progress.0, total + copy.progress.1));
+                let copied = if copies.iter().any(is(Status::Resyncing)) { copied_data } else { copied };
                 tell(copied(done, total, done / begun.elapsed().as_secs().max(1)));
             }
             sleep(WAIT_PERIOD).await;

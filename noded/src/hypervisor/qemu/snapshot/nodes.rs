@@ -54,9 +54,12 @@ pub(super) async fn add_filter(
     disk: &DiskNode,
     scratch: &DiskAddress,
 ) -> Result<(), HypervisorError> {
+    let mut target = objects::disk(&name(SCRATCH, disk), scratch);
+    target["detect-zeroes"] = json!("unmap");
+    // A TRIM is only advice. Obeying one would first copy its whole range to the scratch file.
     let filter = json!({
-        "driver": "copy-before-write", "node-name": name(FILTER, disk), "file": name(BASE, disk), "discard": "unmap",
-        "target": objects::disk(&name(SCRATCH, disk), scratch), "on-cbw-error": "break-snapshot",
+        "driver": "copy-before-write", "node-name": name(FILTER, disk), "file": name(BASE, disk), "discard": "ignore",
+        "target": objects::unmapping(target), "on-cbw-error": "break-snapshot",
     });
     add(guest, client, filter).await
 }
