@@ -111,7 +111,7 @@ impl Node {
             users.clone(),
         )?;
         let serving = Arc::new(serving);
-        let images = ImageStore::open(&config.storage_dir, &users);
+        let images = ImageStore::open(config, &users, disks.clone());
         let definitions = open_oses(config.clone(), folder.join("os"), images.sandbox.clone()).await?;
         let oses = OsSources { definitions, images };
         Ok(Node {

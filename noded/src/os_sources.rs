@@ -8,7 +8,7 @@ use muster_host::error_chain;
 use crate::{
     cancel::Cancel,
     hypervisor::Boot,
-    images::{self, ImageStore},
+    images::ImageStore,
     os::{OsError, OsReport, Oses},
     storage::{DiskStores, Task},
 };
@@ -48,11 +48,8 @@ impl OsSources {
             let created = self.definitions.create(guest, context, reinstall, disks, task.tell, task.cancel);
             return created.map_err(|error| error_chain(&error));
         };
-        let installed = self
-            .images
-            .find(image.uuid)
-            .and_then(|path| images::install(&self.images.sandbox, &path, guest, disks, task));
-        installed
+        self.images
+            .install(image, guest, !reinstall, task)
             .map(|()| Vec::new())
             .map_err(|error| format!("cannot install image {}: {}", image.name, error_chain(&error)))
     }

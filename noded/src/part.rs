@@ -26,7 +26,7 @@ use crate::{
     node::Node,
     service::{HostShutdownGrpc, NodeGrpc, TransferGrpc},
     share::ShareProbe,
-    storage::StorageError,
+    storage::{StorageError, is_base},
 };
 
 /// Bytes in a MiB.
@@ -98,6 +98,7 @@ impl Node {
     fn report_disks(&self, state: &mut v1::NodeState) -> Result<(), StorageError> {
         let mut listing = self.disks.own().list()?;
         listing.unknown.retain(|name| name != images::DIRECTORY);
+        listing.own.retain(|disk| !is_base(&disk.disk.to_string()));
         add_unknown(state, listing.unknown);
         state.disks.extend(listing.own.into_iter().map(|disk| v1::DiskFile {
             uuid: disk.disk.to_string(),

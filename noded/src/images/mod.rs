@@ -6,10 +6,11 @@
 //! | `file` | opening and validating a raw or qcow2 file |
 //! | `sandbox`, `qemu_img` | running unprivileged programs on a file |
 //! | `unpack` | turning a compressed file, an archive or another disk format into raw or qcow2 |
-//! | `install` | writing an image to a disk |
+//! | `install`, `base` | writing an image to a disk, or cloning it |
 //! | `store`, `receive`, `partial` | the node's directory of uploaded images |
 //! | `service` | the gRPC service that transfers them |
 
+mod base;
 mod bytes;
 mod error;
 mod file;

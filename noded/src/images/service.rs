@@ -230,7 +230,7 @@ impl NodeImageService for ImageGrpc {
         let (peer, request) = (Peer::of(&request)?.clone(), request.into_inner());
         let (_, transfer) = self.begin(&peer, request.context, 0).await?;
         let uuid = parse_uuid(&request.uuid)?;
-        self.run(transfer, move |store, _| Ok(store.remove(uuid).map_err(ImageFileError::from)?)).await?;
+        self.run(transfer, move |store, _| Ok(store.remove(uuid)?)).await?;
         Ok(Response::new(v1::DeleteImageResponse {}))
     }
 }

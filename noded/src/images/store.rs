@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `UUID` | an image |
 //! | `UUID.upload` | a valid upload that waits for its job |
+//! | `UUID.POOL.base` | the record of an image's base volume in a pool |
 //! | `*.part` | a transfer in progress, or a stage of unpacking it |
 
 use std::{
@@ -17,7 +18,7 @@ use std::{
 
 use muster_core::os_image::{OsImage, Sha256Hex};
 use muster_host::{
-    FileError, MODE_PUBLIC, error_chain, failed, hex_of, lock, make_private_dir, remove_file,
+    Config, FileError, MODE_PUBLIC, error_chain, failed, hex_of, lock, make_private_dir, remove_file,
     remove_file_durably, sync_dir,
     tasks::{self, Task},
 };
@@ -33,7 +34,7 @@ use super::{
 use crate::{
     cancel::Cancel,
     guest_users::GuestUsers,
-    storage::{file_uuid, names},
+    storage::{DiskStores, file_uuid, names},
 };
 
 /// The name of the directory, which is below that of the disks because that file system is meant for large files.
@@ -59,6 +60,10 @@ pub(crate) struct ImageStore {
     pub(crate) sandbox: Sandbox,
     /// Keeps the deletion of a damaged file from hitting its replacement.
     renaming: Mutex<()>,
+    pub(super) disks: DiskStores,
+    /// The node's name, which tells its bases from those of others in a shared pool.
+    pub(super) node: String,
+    pub(super) making_base: tokio::sync::Mutex<()>,
 }
 
 pub(super) fn finish_digest(hasher: Sha256) -> Sha256Hex {
@@ -85,10 +90,11 @@ pub(super) fn digest(mut file: &File, path: &Path, cancel: &Cancel) -> Result<Sh
 
 impl ImageStore {
     /// Removes the interrupted transfers of an earlier daemon, and starts the expiry of uploads.
-    pub(crate) fn open(storage_dir: &Path, users: &GuestUsers) -> Arc<Self> {
-        let directory = storage_dir.join(DIRECTORY);
+    pub(crate) fn open(config: &Config, users: &GuestUsers, disks: DiskStores) -> Arc<Self> {
+        let directory = config.storage_dir.join(DIRECTORY);
         let sandbox = Sandbox { users: users.clone(), directory: directory.clone() };
-        let store = Arc::new(ImageStore { directory, sandbox, renaming: Mutex::default() });
+        let (node, renaming, making_base) = (config.name.to_string(), Mutex::default(), Default::default());
+        let store = Arc::new(ImageStore { directory, sandbox, renaming, disks, node, making_base });
         store.expire(PARTIAL, Duration::ZERO);
         store.expire(UPLOAD, UPLOAD_LIFETIME);
         let weak = Arc::downgrade(&store);
@@ -117,7 +123,7 @@ impl ImageStore {
         }
     }
 
-    fn names(&self) -> Result<Vec<String>, FileError> {
+    pub(super) fn names(&self) -> Result<Vec<String>, FileError> {
         match names(&self.directory) {
             // The first transfer creates it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
@@ -234,8 +240,9 @@ impl ImageStore {
     }
 
     /// Deletes the image or upload with this UUID, if it exists.
-    pub(crate) fn remove(&self, uuid: Uuid) -> Result<(), FileError> {
+    pub(crate) fn remove(&self, uuid: Uuid) -> Result<(), ImageFileError> {
         remove_file(&self.upload_path(uuid))?;
-        remove_file_durably(&self.image_path(uuid))
+        remove_file_durably(&self.image_path(uuid))?;
+        Ok(self.remove_bases(uuid)?)
     }
 }

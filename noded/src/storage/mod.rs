@@ -28,6 +28,7 @@ use muster_core::{devices::PoolName, storage::VolumeRef};
 use uuid::Uuid;
 
 pub(crate) use self::{
+    clones::{base_uuid, is_base},
     driver::{Access, DiskAddress, Space, Task},
     file::{EXPORT_MANIFEST, FileDisks, checksums},
     report::PoolQuery,

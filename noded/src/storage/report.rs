@@ -52,6 +52,7 @@ impl DiskStores {
             let permit = permits.acquire_owned().await;
             spawn_blocking(move || {
                 let (_permit, mut report) = (permit, driver.report(query.list)?);
+                report.volumes.iter_mut().for_each(|it| it.marked &= !super::is_base(&it.id));
                 for (index, volume) in query.inspect.iter().enumerate() {
                     let mut found =
                         v1::VolumeReport { id: volume.id().to_string(), ..v1::VolumeReport::default() };
