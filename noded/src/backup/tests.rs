@@ -45,13 +45,21 @@ pub(super) fn qemu_img(arguments: &[&str]) {
 struct Series {
     root: tempfile::TempDir,
     size_mib: u64,
+    /// That of the last generation.
+    parent_mib: u64,
     count: u32,
     kept: Vec<(GenerationName, Content)>,
 }
 
 impl Series {
     fn new(size_mib: u64) -> Self {
-        Series { root: tempfile::tempdir().unwrap(), size_mib, count: 0, kept: Vec::new() }
+        Series {
+            root: tempfile::tempdir().unwrap(),
+            size_mib,
+            parent_mib: size_mib,
+            count: 0,
+            kept: Vec::new(),
+        }
     }
 
     fn path(&self) -> PathBuf {
@@ -89,7 +97,7 @@ impl Series {
         let (open, baseline) = (|| Directory::own(&self.path()).unwrap(), tempfile::tempfile().unwrap());
         baseline.set_len(size / CHUNK * CHECKSUM_BYTES).unwrap();
         if let Some(parent) = parent.filter(|_| staged.continues_chain) {
-            let chain = Chain::open(&open(), &parent, 0, self.size_mib).unwrap();
+            let chain = Chain::open(&open(), &parent, 0, self.parent_mib).unwrap();
             chain
                 .checksums(&mut |offset, sum| baseline.write_all_at(sum, offset).map_err(BackupError::Read))
                 .unwrap();
@@ -105,6 +113,7 @@ impl Series {
         let text = manifest::write(&export, &cluster.instances[&export.instance]);
         let stored_bytes = generations::publish(&open(), &name, &text, &cancel).unwrap().stored_bytes;
         self.kept.push((name, content));
+        self.parent_mib = self.size_mib;
         Output { stored_bytes, ..staged }
     }
 
@@ -181,6 +190,25 @@ fn pruning_that_is_interrupted_at_any_step_damages_no_kept_generation() {
         if is_done {
             return assert!(steps > 20, "only {steps} steps");
         }
+    }
+}
+
+#[test]
+fn a_chain_whose_disk_has_grown_is_pruned_at_any_step_without_damage() {
+    // The larger disk needs a second cluster for its L1 table.
+    for (steps, grown_mib) in (0..24).flat_map(|steps| [(steps, 1025), (steps, (4 << 20) + 1)]) {
+        let mut series = Series::new(2);
+        series.back_up([(0, 1), (1, 1)]);
+        series.back_up([(2, 2)]);
+        series.size_mib = grown_mib;
+        let output = series.back_up([(1, 0), (grown_mib * MIB / CHUNK - 1, 3)]);
+        assert!(output.continues_chain && output.warnings.is_empty(), "{output:?}");
+        let pruned = [0, 0].map(|position| series.kept.remove(position).0);
+        series.prune(&pruned, steps);
+        series.check();
+        assert!(series.prune(&pruned, u64::MAX));
+        series.check();
+        series.check_tidy();
     }
 }
 

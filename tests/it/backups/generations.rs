@@ -59,7 +59,7 @@ fn a_broken_chain_is_reported_and_followed_by_a_full_backup() {
     cluster.ok("backup verify web1").says(&["all checksums match"]);
 
     cluster.ok("instance grow-disk web1 0 1M");
-    export().says(&["making a full backup", "resized"]);
+    export().does_not_say("warning");
     fs::remove_dir_all(&path).unwrap();
     cluster.gnt("cluster verify").exits(1).says(&["missing exports"]);
     export().says(&["making a full backup", "missing"]);
