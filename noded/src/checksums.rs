@@ -23,8 +23,7 @@ use tokio::{
 };
 
 use crate::{
-    hypervisor::CAPTURE_GRANULARITY,
-    image::is_zero,
+    image::{CAPTURE_GRANULARITY, is_zero},
     page_cache,
     sparse::{SparseFile, push_merged},
 };

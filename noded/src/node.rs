@@ -14,7 +14,7 @@ use crate::{
     call_registry::{NodeAnswer, NodeCalls, NodeProgress},
     captures::ActiveCaptures,
     console_sessions::ConsoleSessions,
-    copying::Sessions,
+    copy_sessions::Sessions,
     faults::Faults,
     guest_users::{GuestUserError, GuestUsers},
     host_shutdown::{GuestCalls, StoppingMarker},

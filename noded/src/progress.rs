@@ -14,7 +14,6 @@ use muster_proto::v1::{self, CopyKind};
 use crate::{
     cancel::{Cancel, Cancelled},
     image::bytes_u64,
-    storage::Task,
 };
 
 /// The progress of a call.
@@ -29,6 +28,22 @@ pub struct Progress {
 
 /// A callback that receives each change of a call's progress.
 pub type ProgressFn<'a> = &'a (dyn Fn(Progress) + Sync);
+
+/// The progress callback, the cancellation and the bandwidth limit of a long call.
+#[derive(Clone, Copy)]
+pub(crate) struct Task<'a> {
+    pub(crate) tell: ProgressFn<'a>,
+    pub(crate) cancel: &'a Cancel,
+    /// In MiB/s; 0 for no limit.
+    pub(crate) bandwidth: u32,
+}
+
+impl<'a> Task<'a> {
+    /// Returns a task without a bandwidth limit.
+    pub(crate) fn new(tell: ProgressFn<'a>, cancel: &'a Cancel) -> Self {
+        Task { tell, cancel, bandwidth: 0 }
+    }
+}
 
 /// Bytes in a MiB.
 const MIB: u64 = 1024 * 1024;

@@ -39,7 +39,7 @@ use crate::{
     console,
     console_sessions::Device,
     copying::{
-        Sessions,
+        end_sessions,
         endpoint::{Image, image_status},
         relay,
     },
@@ -124,7 +124,7 @@ async fn carry_out(
         () = cancelled.cancelled() => return Err(ENDED.to_owned()),
         turn = turn => turn,
     };
-    Sessions::end(node, job).await.map_err(|status| status.message().to_owned())?;
+    end_sessions(node, job).await.map_err(|status| status.message().to_owned())?;
     let fault = node.faults.at(&faults::name_of(&call));
     tokio::select! {
         biased;
@@ -228,7 +228,7 @@ impl NodeService for NodeGrpc {
         let image = Image::parse(&self.node, &pools, request.image)?;
         let transfer = self.node.transfers.begin(request.job_id);
         drop(turn);
-        Sessions::end(&self.node, request.job_id).await?;
+        end_sessions(&self.node, request.job_id).await?;
         image_fault(&self.node, faults::READ_IMAGE, &transfer).await?;
         let node = Arc::clone(&self.node);
         let opened =
@@ -266,7 +266,7 @@ impl NodeService for NodeGrpc {
         // Shared with the writing thread, which a caller that goes away leaves behind.
         let transfer = Arc::new(self.node.transfers.begin(start.job_id));
         drop(turn);
-        Sessions::end(&self.node, start.job_id).await?;
+        end_sessions(&self.node, start.job_id).await?;
         image_fault(&self.node, faults::WRITE_IMAGE, &transfer).await?;
         let first = tokio::select! {
             biased;

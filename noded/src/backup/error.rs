@@ -10,7 +10,7 @@ use muster_host::FileError;
 use crate::{
     cancel::{Cancel, Cancelled, ENDED},
     hypervisor::HypervisorError,
-    image::ImageError,
+    image_writer::ImageError,
     storage::StorageError,
 };
 

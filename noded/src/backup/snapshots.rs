@@ -19,7 +19,7 @@ use super::{
 use crate::{
     backup::BackupError,
     hypervisor::{CaptureRequest, HypervisorError},
-    image::{ImageWriter, Target},
+    image_writer::{ImageWriter, Target},
     node::Node,
     progress::Meter,
     storage::{FileDisks, MIB, Task, Volume},

@@ -14,7 +14,9 @@ use super::{
 use crate::{
     backup::BackupError,
     cancel::Cancel,
-    image::{ImageWriter, Target, is_zero},
+    copy_sessions::Flushed,
+    image::is_zero,
+    image_writer::{ImageWriter, Target},
     node::Node,
     sparse::{self, SparseFile},
     storage::MIB,
@@ -119,14 +121,6 @@ fn length(image: &BackupImage) -> u64 {
         BackupImage::Checksums { size_mib, .. } => size_mib.saturating_mul(MIB / CHUNK * CHECKSUM_BYTES),
         BackupImage::Baseline { .. } => 0,
     }
-}
-
-/// The place up to which a writer has flushed its image.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Flushed {
-    pub(crate) offset: u64,
-    /// The length of a generation's list of checksums.
-    sums_bytes: u64,
 }
 
 /// The writer of any image.

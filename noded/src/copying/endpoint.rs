@@ -11,11 +11,12 @@ use uuid::Uuid;
 use crate::{
     backup::{
         BackupError,
-        streams::{Flushed, Reader, Writer},
+        streams::{Reader, Writer},
     },
     calls::uuid,
     cancel::Cancel,
-    image::{ImageError, ImageWriter, Target},
+    copy_sessions::Flushed,
+    image_writer::{ImageError, ImageWriter, Target},
     node::Node,
     sparse::SparseFile,
     storage::{ImageName, Lease, PoolSet, StorageError},

@@ -17,13 +17,13 @@ use uuid::Uuid;
 
 use super::{
     endpoint::Image,
-    sessions::Session,
     socket::{BUFFER_BYTES, Limits, POLL_PERIOD, Socket},
     wire::{self, Header, Message, Piece, SECRET_BYTES, Secret},
 };
 use crate::{
     backup::{BackupError, streams::Reader},
     cancel::{Cancel, ENDED},
+    copy_sessions::Session,
     image::bytes_u64,
     node::Node,
     progress::REPORT_PERIOD,
@@ -60,7 +60,7 @@ pub(crate) async fn offer(
             offer.serve(&on, reply, cancel);
             offer.image.close(&on);
         };
-        session.run(earlier, job, stopping, work).await;
+        session.run(earlier, &job, &stopping, work).await;
         lock(&node.sessions.offers).retain(|_, it| !it.has_ended());
     });
     grant.await.unwrap_or_else(|_| Err(Status::aborted(ENDED)))

@@ -17,9 +17,9 @@ use tonic::{Code, Status};
 use uuid::Uuid;
 
 use super::{
+    cleanup,
     endpoint::Image,
     offer,
-    sessions::{self, Attempt, Session, Sessions},
     socket::{self, CONNECT_LIMIT, Limits, Socket},
     target::{Destination, Target},
     wire::{self, Header, Message, Secret},
@@ -27,6 +27,7 @@ use super::{
 use crate::{
     backup::BackupError,
     cancel::{Cancel, ENDED},
+    copy_sessions::{Attempt, Session},
     node::Node,
     storage::MIB,
     transfers::Transfer,
@@ -77,18 +78,6 @@ impl From<Status> for Stop {
     }
 }
 
-impl Sessions {
-    /// Returns the events of the latest attempt at a transfer.
-    pub(crate) fn follow(&self, job: u64, transfer: Uuid) -> Option<watch::Receiver<Option<Event>>> {
-        lock(&self.pulls).get(&job).filter(|it| it.transfer == transfer).map(|it| it.events.clone())
-    }
-
-    /// Returns the data that earlier attempts have flushed. Blocks.
-    pub(crate) fn kept_bytes(&self, job: u64, transfer: Uuid) -> u64 {
-        self.checkpoints.get(job, transfer).map_or(0, |it| it.done)
-    }
-}
-
 /// Starts an attempt in place of the job's earlier one, and returns its events.
 pub(crate) fn pull(
     node: Arc<Node>,
@@ -105,8 +94,13 @@ pub(crate) fn pull(
         sender.send_replace(Some(Event::End(end)));
     };
     tokio::spawn(async move {
-        session.run(earlier, job, stopping, work).await;
-        Sessions::expire(node, id, own).await;
+        session.run(earlier, &job, &stopping, work).await;
+        let is_done = matches!(&*own.borrow(), Some(Event::End(end)) if end.outcome() == PullOutcome::Done);
+        tokio::select! {
+            biased;
+            () = stopping.cancelled() => {}
+            () = cleanup::expire(node, id, own, Some(job).filter(|_| !is_done)) => {}
+        }
     });
     events
 }
@@ -126,7 +120,7 @@ impl Pull {
             Err(stop) => stop,
         };
         if ![PullOutcome::Unreachable, PullOutcome::Interrupted].contains(&outcome)
-            && let Err(error) = sessions::discard(node, job)
+            && let Err(error) = cleanup::discard(node, job)
         {
             tracing::warn!(job, error = error_chain(&error), "cannot remove the leftovers of a transfer");
         }

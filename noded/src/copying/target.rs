@@ -8,13 +8,13 @@ use tonic::Status;
 use uuid::Uuid;
 
 use super::{
-    checkpoints::Checkpoint,
     endpoint::{Image, image_status},
     wire::{Header, Piece},
 };
 use crate::{
     backup::streams::Writer,
     cancel::Cancel,
+    copy_sessions::Checkpoint,
     image::bytes_u64,
     node::Node,
     progress::{REPORT_PERIOD, counts},

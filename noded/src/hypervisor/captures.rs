@@ -5,10 +5,8 @@ use std::{collections::BTreeMap, fs::File, sync::Arc};
 use uuid::Uuid;
 
 use super::HypervisorError;
+pub use crate::image::CAPTURE_GRANULARITY;
 use crate::{nbd_client::NbdExport, storage::StorageError};
-
-/// The bytes for one bit of a dirty bitmap.
-pub const CAPTURE_GRANULARITY: u64 = 64 * 1024;
 
 pub struct CaptureRequest<'a> {
     pub instance: Uuid,

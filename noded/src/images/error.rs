@@ -6,7 +6,7 @@ use muster_core::text::size;
 use muster_host::FileError;
 
 use super::sandbox::Tool;
-use crate::{cancel::ENDED, guest_users::GuestUserError, image::ImageError, storage::StorageError};
+use crate::{cancel::ENDED, guest_users::GuestUserError, image_writer::ImageError, storage::StorageError};
 
 /// The reason why a file is not a usable image.
 #[derive(Debug, thiserror::Error)]

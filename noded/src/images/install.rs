@@ -13,7 +13,8 @@ use super::{
     sandbox::{Runner, Sandbox, time_limit},
 };
 use crate::{
-    image::{ImageWriter, Target, bytes_u64},
+    image::bytes_u64,
+    image_writer::{ImageWriter, Target},
     progress::Meter,
     sparse::SparseFile,
     storage::{DiskStores, MIB, Task, Volume},

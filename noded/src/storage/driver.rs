@@ -16,7 +16,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::{FileDisks, MIB, StorageError};
-use crate::{cancel::Cancel, progress::ProgressFn};
+pub(crate) use crate::progress::Task;
 
 /// The location of a volume's content, for programs that use it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -155,22 +155,6 @@ impl Context {
     /// Returns the path of a volume's runtime file.
     pub(super) fn file(&self, volume: &VolumeRef, extension: &str) -> PathBuf {
         self.run.join(format!("{}.{extension}", volume.name))
-    }
-}
-
-/// The progress callback, the cancellation and the bandwidth limit of a long call.
-#[derive(Clone, Copy)]
-pub(crate) struct Task<'a> {
-    pub(crate) tell: ProgressFn<'a>,
-    pub(crate) cancel: &'a Cancel,
-    /// In MiB/s; 0 for no limit.
-    pub(crate) bandwidth: u32,
-}
-
-impl<'a> Task<'a> {
-    /// Returns a task without a bandwidth limit.
-    pub(crate) fn new(tell: ProgressFn<'a>, cancel: &'a Cancel) -> Self {
-        Task { tell, cancel, bandwidth: 0 }
     }
 }
 

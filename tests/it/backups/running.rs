@@ -116,7 +116,7 @@ fn later_writes_and_discards_do_not_reach_a_backup() {
         monitor.execute("query-block", json!({}))[0]["qdev"].clone(),
         held_backup(&cluster, &mut monitor, 2000),
     );
-    for command in ["discard 0 64k", "write 256k 4k"] {
+    for command in ["write -z -u 0 64k", "discard 128k 64k", "write 256k 4k"] {
         let line = format!("qemu-io -d {} \"{command}\"", device.as_str().unwrap());
         monitor.execute("human-monitor-command", json!({ "command-line": line }));
     }

@@ -1,6 +1,6 @@
 //! The copies of an image on the nodes: distribution, damage, loss, and changes of the master.
 
-use std::{fs, io::Write, os::unix::fs::FileExt};
+use std::{fs, os::unix::fs::FileExt};
 
 use serde_json::{Value, json};
 
@@ -46,14 +46,11 @@ fn damaged_copies_are_replaced_from_another_node() {
 
 #[test]
 fn killing_a_job_ends_its_transfer() {
-    let cluster = with_image(Cluster::up(2));
-    // A pipe in the place of the source stalls the transfer.
-    let source = stored(&cluster, 1).remove(0);
-    fs::remove_file(&source).unwrap();
-    Files::new().shell(&format!("mkfifo {}", source.display()));
-    let mut pipe = fs::File::options().read(true).write(true).open(&source).unwrap();
-    pipe.write_all(b"the start").unwrap();
-    let job = cluster.submit(&install(2, "web1"));
+    let (cluster, files) = (Cluster::up(2), Files::new());
+    // At its limit, the transfer takes longer than a job is waited for.
+    fs::write(files.path("large.raw"), vec![7; 80 << 20]).unwrap();
+    cluster.ok(&format!("os add debian {}", files.path("large.raw")));
+    let job = cluster.submit("instance add -t file -n node2 -s 80M -o debian --no-start --bwlimit 1M web1");
     wait_for("the transfer has begun", || !stored(&cluster, 2).is_empty());
     cluster.ok(&format!("job cancel --kill {job}"));
     cluster.job_end(job);

@@ -8,31 +8,39 @@ use muster_host::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::{backup::streams::Flushed, storage::names};
+use crate::storage::names;
 
 const FORMAT: JsonFormat = JsonFormat { version: 1 };
 /// An older one is of a job that has ended while this daemon was down.
 const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
+/// The place up to which a writer has flushed its image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Checkpoint {
-    pub(super) transfer: Uuid,
+pub(crate) struct Flushed {
+    pub(crate) offset: u64,
+    /// The length of a generation's list of checksums.
+    pub(crate) sums_bytes: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Checkpoint {
+    pub(crate) transfer: Uuid,
     /// That of the source's content.
-    pub(super) stamp: Uuid,
-    pub(super) flushed: Flushed,
+    pub(crate) stamp: Uuid,
+    pub(crate) flushed: Flushed,
     /// The bytes that the source has read for it.
-    pub(super) done: u64,
+    pub(crate) done: u64,
 }
 
 /// One file for each job. Methods that take a job block.
 #[derive(Debug)]
-pub(super) struct Checkpoints {
+pub(crate) struct Checkpoints {
     directory: PathBuf,
     jobs: Mutex<BTreeSet<u64>>,
 }
 
 impl Checkpoints {
-    pub(super) fn open(directory: PathBuf) -> Result<Self, FileError> {
+    pub(crate) fn open(directory: PathBuf) -> Result<Self, FileError> {
         make_private_dir(&directory)?;
         let mut jobs = BTreeSet::new();
         for name in names(&directory).map_err(failed("list", &directory))? {
@@ -46,25 +54,25 @@ impl Checkpoints {
         Ok(Checkpoints { directory, jobs: Mutex::new(jobs) })
     }
 
-    pub(super) fn has(&self, job: u64) -> bool {
+    pub(crate) fn has(&self, job: u64) -> bool {
         lock(&self.jobs).contains(&job)
     }
 
     /// Returns the checkpoint of a transfer. One that cannot be read only means that the copy starts again.
-    pub(super) fn get(&self, job: u64, transfer: Uuid) -> Option<Checkpoint> {
+    pub(crate) fn get(&self, job: u64, transfer: Uuid) -> Option<Checkpoint> {
         let read = FORMAT.read::<Checkpoint>(&self.directory.join(job.to_string()));
         read.inspect_err(|error| tracing::warn!(job, error = error_chain(error), "cannot read a checkpoint"))
             .ok()?
             .filter(|it| it.transfer == transfer)
     }
 
-    pub(super) fn put(&self, job: u64, checkpoint: &Checkpoint) -> Result<(), FileError> {
+    pub(crate) fn put(&self, job: u64, checkpoint: &Checkpoint) -> Result<(), FileError> {
         lock(&self.jobs).insert(job);
         FORMAT.write(&self.directory.join(job.to_string()), checkpoint)
     }
 
     /// Removes a job's checkpoint. That must precede any other change of its target.
-    pub(super) fn remove(&self, job: u64) -> Result<(), FileError> {
+    pub(crate) fn remove(&self, job: u64) -> Result<(), FileError> {
         if self.has(job) {
             remove_file_durably(&self.directory.join(job.to_string()))?;
             lock(&self.jobs).remove(&job);
