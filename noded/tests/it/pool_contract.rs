@@ -1,5 +1,5 @@
 //! The contract that every kind of pool fulfils, on the real storage: create, attach, write, grow, detach, remove, adopt,
-//! snapshot and roll back. Each call is interrupted by a kill of the daemon at one tool after another, and then repeated.
+//! snapshot, roll back and clone. Each call is interrupted by a kill of the daemon at one tool after another, and then repeated.
 #![expect(clippy::unwrap_used, reason = "the helpers are the test")]
 
 use std::{
@@ -288,11 +288,42 @@ async fn snapshot_and_rollback(bench: &mut Bench, subject: &Subject<'_>) {
     bench.call(&remove(&second)).await.unwrap();
 }
 
+/// A clone may be larger than its source, and keeps its content whatever happens to that.
+async fn clone(bench: &mut Bench, subject: &Subject<'_>) {
+    let ([source, mut first, second], [small, large]) = ([(); 3].map(|()| bench.volume(None)), SIZES_MIB);
+    let clone = |from: &VolumeRef, to: &VolumeRef, size_mib| {
+        let copies = vec![VolumeCopy { from: from.clone(), to: to.clone(), size_mib }];
+        NodeCall::Backup(BackupCall::Snapshot { instance: from.name, snapshot: to.name, copies })
+    };
+    bench.call(&create(&source)).await.unwrap();
+    exchange(bench, &source, 1).await;
+    for volume in [&first, &second] {
+        bench.call(&clone(&source, volume, small)).await.unwrap();
+    }
+    sh(&format!("id={}; {}", first.id(), subject.is_clone));
+    bench.call(&NodeCall::DiskResize { disk: first.clone(), size_mib: large }).await.unwrap();
+    first.set_size(large);
+    assert!(exchange(bench, &second, 2).await.iter().all(|byte| *byte == 1), "the clone differs");
+    assert!(
+        exchange(bench, &source, 3).await.iter().all(|byte| *byte == 1),
+        "a clone has changed its source"
+    );
+    for disk in [source, second] {
+        bench.call(&NodeCall::DiskRemove { disk }).await.unwrap();
+    }
+    let path = bench.call(&attach(&first)).await.unwrap().disk_paths.concat();
+    let mut expected = read("/dev/zero", large);
+    expected[..usize::try_from(small * MIB).unwrap()].fill(1);
+    assert!(read(&path, large) == expected, "the clone depends on its source, or shows old data");
+    bench.call(&NodeCall::DiskRemove { disk: first }).await.unwrap();
+}
+
 async fn contract(subject: Subject<'_>) {
     let mut bench = Bench::new(&subject).await;
     life_cycle(&mut bench).await;
     undone_creations(&mut bench).await;
     snapshot_and_rollback(&mut bench, &subject).await;
+    clone(&mut bench, &subject).await;
     sh(subject.create_old);
     assert_ne!(sh(subject.list), "");
     adoption(&mut bench).await;
