@@ -145,12 +145,12 @@ fn section(operation: &OperationHooks, shared: &[&Variable]) -> String {
     text += &format!("pre on {}; post on {}. ", operation.pre_on, operation.post_on);
     let (env, nodes) = (&operation.example.env, &operation.example.nodes);
     text += &format!("In an example with master {}: ", env.get("MASTER").unwrap_or_default());
-    text += &format!("pre on {}; post on {}.\n\n", names(&nodes.pre), names(&nodes.post));
+    text += &format!("pre on {}; post on {}.", names(&nodes.pre), names(&nodes.post));
     let shared = if shared.iter().all(|it| has(operation, it)) { shared } else { &[] };
     if !shared.is_empty() {
-        text += &format!("{INSTANCE_LINK}\n\n");
+        text += &format!(" {INSTANCE_LINK}");
     }
-    text + &table(operation.own.iter().filter(|own| shared.iter().all(|it| it.name != own.name)))
+    text + "\n\n" + &table(operation.own.iter().filter(|own| shared.iter().all(|it| it.name != own.name)))
 }
 
 fn point_section(point: &PointHooks) -> String {
@@ -254,7 +254,7 @@ impl Document {
                     let operation =
                         document.operations.entry((version.to_owned(), heading.clone())).or_default();
                     operation.read(line, &cells);
-                    if line == INSTANCE_LINK {
+                    if line.ends_with(INSTANCE_LINK) {
                         (operation.pre, operation.post) = (shared.pre.clone(), shared.post.clone());
                     }
                 }
