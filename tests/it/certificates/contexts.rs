@@ -89,6 +89,8 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
     ask!("NodeService/ListOses", v1::ListOsesRequest { context: context.clone() });
     let delete = v1::DeleteImageRequest { context: context.clone(), uuid: DISK.to_owned() };
     ask!("NodeImageService/DeleteImage", delete);
+    ask!("TransferService/Offer", v1::OfferRequest { context: context.clone(), ..Default::default() });
+    ask!("TransferService/Pull", v1::PullRequest { context: context.clone(), ..Default::default() });
     answers.extend(every_command(channel, &context).await);
     let start = v1::WriteImageStart { context, image: image(), job_id: 900, pools: vec![] };
     ask!(

@@ -5,6 +5,7 @@ mod clock;
 mod contexts;
 mod doors;
 mod enrolment;
+mod grants;
 mod greedy;
 mod kinds;
 mod methods;
