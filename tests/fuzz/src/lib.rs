@@ -34,6 +34,7 @@ mod scripts;
 mod storage;
 mod submit;
 mod sums;
+mod transfers;
 mod upgrade;
 mod user_input;
 mod web_users;
@@ -59,7 +60,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 29] = [
+pub const TARGETS: [Target; 30] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "ganeti", read: ganeti::read, seeds: ganeti::seeds },
@@ -86,6 +87,7 @@ pub const TARGETS: [Target; 29] = [
     Target { name: "scripts", read: scripts::read, seeds: scripts::seeds },
     Target { name: "submit", read: submit::read, seeds: submit::seeds },
     Target { name: "sums", read: sums::read, seeds: sums::seeds },
+    Target { name: "transfers", read: transfers::read, seeds: transfers::seeds },
     Target { name: "upgrade", read: upgrade::read, seeds: upgrade::seeds },
     Target { name: "user-input", read: user_input::read, seeds: user_input::seeds },
     Target { name: "web-users", read: web_users::read, seeds: web_users::seeds },
