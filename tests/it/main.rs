@@ -17,6 +17,7 @@ mod copy_failures;
 mod corpus;
 mod crashes;
 mod damaged_node;
+mod data_paths;
 mod debian;
 mod devcluster;
 mod dumps;

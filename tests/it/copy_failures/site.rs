@@ -32,7 +32,7 @@ pub(super) enum Variant {
 }
 
 /// Returns the directory with the programs of release 0.2.0.
-pub(super) fn released_programs() -> PathBuf {
+pub(crate) fn released_programs() -> PathBuf {
     let (mut build, script) = (Command::new("flock"), tests_dir().join("releases/build.sh"));
     build.arg(&script).arg(&script).arg("f737f81d");
     Path::new(start(build, "").finish_within(Duration::from_secs(1500)).exits(0).stdout.trim()).join("bin")

@@ -1,0 +1,104 @@
+//! Guests come first: bandwidth limits, cancellation, and the page cache.
+
+use std::{
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use muster_proto::v1::{CopyKind, JobStatus};
+
+use super::{IMPORT, MIB, add_with_data, assert_copy, copying, disk};
+use crate::{cluster::Cluster, guests, storage_lab::sh};
+
+#[test]
+fn the_lower_of_the_cluster_s_and_the_job_s_limit_applies() {
+    let cluster = Cluster::up(3);
+    add_with_data(&cluster, 8);
+    // A busy machine only makes these slower.
+    let is_limited = |line: &str| {
+        let begun = Instant::now();
+        cluster.ok(line);
+        assert!(begun.elapsed() > Duration::from_millis(1500), "{line}: {:?}", begun.elapsed());
+    };
+    is_limited("backup export -n node3 --incremental --bwlimit 4M web1");
+    cluster.ok("cluster modify --copy-bandwidth 4M");
+    cluster.ok("cluster info").says(&["4 MiB/s"]);
+    is_limited(&format!("{IMPORT} -n node3 --bwlimit 1G copy"));
+    is_limited("instance move -f -n node3 web1");
+    cluster.gnt("cluster modify --copy-bandwidth fast").exits(2).says(&["fast"]);
+}
+
+#[test]
+fn a_copy_reports_its_data_and_a_cancel_stops_it_and_leaves_nothing() {
+    let cluster = Cluster::up(3);
+    // Each copy would take longer than a job is waited for.
+    let expected = add_with_data(&cluster, 200);
+    for line in
+        ["instance move -f -n node3", "backup export -n node3", "backup export -n node2 --incremental"]
+    {
+        let job = cluster.submit(&format!("{line} --bwlimit 1M web1"));
+        let copy = copying(&cluster, job);
+        assert_eq!((copy.kind(), copy.total_bytes), (CopyKind::Data, 200 * MIB), "{line}");
+        cluster.ok(&format!("job cancel {job}"));
+        assert_eq!(cluster.job_end(job).status(), JobStatus::Canceled, "{line}");
+    }
+    assert_copy(&disk(&cluster, "web1"), &expected);
+    for directory in ["node2/export", "node3/export", "node3/storage", "node3/state/node/transfers"] {
+        assert_eq!(fs::read_dir(cluster.dir().join(directory)).unwrap().count(), 0, "{directory}");
+    }
+}
+
+/// Returns the bytes of the files below a directory that are in the page cache.
+fn cached(directory: &Path) -> u64 {
+    let listed = sh(&format!("find {} -type f -exec fincore -bn -o RES {{}} +", directory.display()));
+    listed.split_whitespace().map(|it| it.parse::<u64>().unwrap()).sum()
+}
+
+#[test]
+fn copies_leave_their_data_out_of_the_page_cache() {
+    let cluster = Cluster::up(3);
+    add_with_data(&cluster, 128);
+    if sh(&format!("stat -fc %T {}", cluster.dir().display())) == "tmpfs" {
+        return crate::tools::not_run("copies and the page cache: /tmp is a tmpfs");
+    }
+    sh(&format!("dd if={} iflag=nocache count=0", disk(&cluster, "web1").display()));
+    for line in [
+        "backup export -n node3 web1",
+        "backup export -n node3 --incremental web1",
+        &format!("{IMPORT} -n node2 --generation 1 copy"),
+        "instance snapshot create web1",
+        "instance move -f -n node3 copy",
+    ] {
+        cluster.ok(line);
+        let bytes = cached(&cluster.node_dir(2)) + cached(&cluster.node_dir(3));
+        assert!(bytes < 40 * MIB, "{line}: {bytes} bytes");
+    }
+}
+
+mod labs {
+    use super::*;
+
+    #[test]
+    fn the_limit_also_holds_for_the_copies_that_qemu_makes() {
+        let cluster = guests::cluster(3);
+        let expected = add_with_data(&cluster, 24);
+        cluster.ok("instance start web1");
+        cluster.ok("cluster modify --copy-bandwidth 4M");
+        let begun = Instant::now();
+        cluster.ok("instance modify -t mirror -n node3 web1");
+        guests::in_sync(&cluster, "web1");
+        assert!(begun.elapsed() > Duration::from_secs(4), "{:?}", begun.elapsed());
+        assert_copy(&guests::pairs(&cluster, "web1")[0].1, &expected);
+
+        cluster.ok("instance modify -t file web1");
+        for line in ["instance modify -t sharedfile", "instance move -f --live -n node3"] {
+            let job = cluster.submit(&format!("{line} --bwlimit 1M web1"));
+            copying(&cluster, job);
+            cluster.ok(&format!("job cancel {job}"));
+            assert_eq!(cluster.job_end(job).status(), JobStatus::Canceled, "{line}");
+            guests::has_status(&cluster, "web1", "running");
+        }
+        assert_copy(&disk(&cluster, "web1"), &expected);
+    }
+}
