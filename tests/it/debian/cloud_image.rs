@@ -112,4 +112,23 @@ mod long {
         let current = entries.lines().find_map(|line| line.strip_prefix("BootCurrent: ")).unwrap();
         assert!(entries.contains(&format!("Boot{current}* Survivor")), "{entries}");
     }
+
+    #[test]
+    fn a_clone_of_a_running_guest_has_its_data_but_its_own_name_address_and_host_keys() {
+        let Some(cluster) = create(|image, _| image.to_owned(), |_| String::new()) else { return };
+        let identity = |instance| {
+            let address = "ip -4 -oneline address show scope global | awk '{print $4}'";
+            ["hostname", address, "cat /etc/ssh/ssh_host_ed25519_key.pub"]
+                .map(|it| in_guest(&cluster, instance, it))
+        };
+        let source = identity("web1");
+        in_guest(&cluster, "web1", "echo inherited >note");
+        slowly(&cluster, "instance clone -t file -n node2 web1 web2").does_not_say("warning");
+        booted(&cluster, 2, "web2");
+        let [name, address, key] = identity("web2");
+        assert_eq!((name.as_str(), address.as_str()), ("web2", "192.0.2.3/24"));
+        assert_ne!(key.split(' ').nth(1), source[2].split(' ').nth(1));
+        assert_eq!(in_guest(&cluster, "web2", "cat note"), "inherited");
+        assert_eq!(identity("web1"), source);
+    }
 }

@@ -53,7 +53,7 @@ pub(super) fn slowly(cluster: &Cluster, line: &str) -> Output {
     cluster.begin(line).finish_within(SLOW_LIMIT).exits(0)
 }
 
-/// Returns the command that runs a shell line in the cluster's only guest. It fails if the host key has changed.
+/// Returns the command that runs a shell line in a guest. It fails if the instance's host key has changed.
 pub(super) fn ssh(cluster: &Cluster, instance: &str, line: &str) -> Command {
     let master = fs::read_to_string(cluster.dir().join("master/masterd.pid")).unwrap();
     let mut command = Command::new("nsenter");
@@ -61,16 +61,17 @@ pub(super) fn ssh(cluster: &Cluster, instance: &str, line: &str) -> Command {
         .args(["--target", master.trim(), "--net", "ssh", "-F", "none", "-i"])
         .arg(cluster.dir().join("id_ed25519"));
     let known_hosts = format!("UserKnownHostsFile={}/known_hosts", cluster.dir().display());
+    let info = cluster.instance(instance);
     for option in [
         "BatchMode=yes",
         "ConnectTimeout=30",
         "StrictHostKeyChecking=accept-new",
         &known_hosts,
-        "HostKeyAlias=guest",
+        &format!("HostKeyAlias={}", info.uuid),
     ] {
         command.args(["-o", option]);
     }
-    command.arg(format!("debian@{}", cluster.instance(instance).ip.unwrap())).arg(line);
+    command.arg(format!("debian@{}", info.ip.unwrap())).arg(line);
     command
 }
 

@@ -160,6 +160,8 @@ mod labs {
         act(browser, "instances/web1", "Take snapshot", &[]);
         cluster.ok("instance modify -m 200M web1");
         act(browser, "instances/web1", "Back up", &[("node", "node1")]);
+        act(browser, "instances/web1#snapshots", "Clone", &[("name", "earlier")]);
+        assert_eq!(cluster.instance("earlier").memory_mib, 100);
         act(browser, "instances/web1", "Roll back", &[("confirm", "web1")]);
         act(browser, "instances/web1#snapshots", "Remove", &[]);
         assert_eq!((cluster.instance("web1").memory_mib, cluster.instance("web1").snapshots.len()), (100, 0));
