@@ -200,6 +200,24 @@ async def reimport(soak, instance, _info):
             await register(soak, instance.name, soak.model.backups[uuid].content)
 
 
+@ACTIONS.entry(2, COPIES)
+async def clone(soak, instance, _info):
+    """Replaces an instance with a clone of it or of a snapshot, which must not depend on either."""
+    random, name = instance.random, f"clone{next(soak.numbers)}"
+    saved = random.choice([None, None, *instance.snapshots])
+    content = instance.snapshots.get(saved, instance.content)
+    flags = random.choice(["", placement(random)]) + (f" --snapshot {saved}" if saved else "")
+    if await soak.jobs.run(f"instance clone {flags} --no-start {instance.name} {name}"):
+        await register(soak, name, content)
+        await remove(soak, instance)
+
+
+@ACTIONS.entry(1, COPIES)
+async def slow_backup(soak, instance, _info):
+    """Makes a full backup that lasts long enough for faults to interrupt it, so that it must resume."""
+    await back_up(soak, instance, instance.random.choice(BACKUP_NODES), "--noshutdown --bwlimit 1M")
+
+
 @ACTIONS.entry(1)
 async def reuse_name(soak, instance, _info):
     """Gives the name of an instance with a backup to a new one, whose retention must spare that backup."""

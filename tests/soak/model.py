@@ -10,7 +10,7 @@ from report import Finding
 class Content:
     """The least that a copy of an instance's disks must hold."""
 
-    # Identifies the data. An instance shares it only with the removed instance from which it was restored.
+    # Identifies the data. An instance shares it only with the one from which it was restored or cloned.
     tag: int
     written_disks: int
     sizes_mib: tuple
