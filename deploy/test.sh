@@ -141,6 +141,8 @@ if [ -n "${MUSTER_TEST_LONG-}" ]; then
             not_run "the search for known vulnerabilities: their database can't be reached"
         fi
     fi
+    step "benchmark of disk copies"
+    python3 -B tests/bench
     step "simulator, a hundred thousand seeds"
     cargo run --release -p muster-tests --bin sim -- --seeds 100000
     cargo run --release -p muster-tests --bin sim -- --seeds 6000 --waits
