@@ -1,4 +1,4 @@
-//! The temporary copy of a live export fails, and the guest does not notice.
+//! The scratch file of a live export fails, and the guest does not notice.
 
 use std::{
     fs,
@@ -28,7 +28,7 @@ struct Exporter<'a> {
 
 impl<'a> Exporter<'a> {
     fn new(cluster: &'a Cluster) -> Self {
-        // The first disk is larger than the file system, so its copy must be sparse.
+        // The first disk is larger than the file system, so its scratch file must be sparse.
         cluster.ok("instance add -t file -n node2 --disk 0:size=48M --disk 1:size=32M -m 96M -o tiny --no-start --ignore-capacity web1");
         let file = fs::OpenOptions::new().write(true).open(first_disk(cluster)).unwrap();
         (0..DATA_MIB).for_each(|at_mib| file.write_all_at(&pattern("old"), at_mib * MIB).unwrap());
@@ -136,7 +136,10 @@ mod labs {
             fs::OpenOptions::new().write(true).open(cluster.node_dir(2).join("storage/filler")).unwrap();
         filler.set_len(filler.metadata().unwrap().len() - 6 * MIB).unwrap();
         drop(filler);
-        cluster.gnt(EXPORT).exits(1).says(&["not enough space", "the temporary copy needs 13 MiB"]);
+        // Half the size of the data is enough.
+        exporter.release();
+        cluster.ok(EXPORT);
+        exporter.assert_exported("second", last);
         exporter.assert_nothing_is_left();
         storage.make_room();
 
