@@ -102,3 +102,67 @@ mod labs {
         assert_copy(&disk(&cluster, "web1"), &expected);
     }
 }
+
+mod long {
+    use std::path::PathBuf;
+
+    use super::*;
+    use crate::{
+        ask::is_ended,
+        data_paths::{fill, guest_io},
+        storage_lab::{self, VolumeDir},
+    };
+
+    /// A file system on a disk that has one queue, and writes 16 MiB/s.
+    struct SlowDisk(PathBuf, VolumeDir);
+
+    impl SlowDisk {
+        fn mount(at: PathBuf) -> Self {
+            let dir = VolumeDir::new();
+            sh(&format!(
+                "cd {dir}; truncate -s 4G image; mkfs.ext4 -q -E lazy_itable_init=0,lazy_journal_init=0 image; touch slow; \
+                 qemu-storage-daemon --daemonize --pidfile pid --object throttle-group,id=g,x-bps-write=16777216 \
+                 --blockdev throttle,node-name=n,throttle-group=g,file.driver=file,file.filename={dir}/image \
+                 --export fuse,id=e,node-name=n,mountpoint={dir}/slow,writable=on >/dev/null 2>&1; \
+                 mount -o loop slow {0}; rmdir {0}/lost+found",
+                at.display()
+            ));
+            SlowDisk(at, dir)
+        }
+    }
+
+    impl Drop for SlowDisk {
+        fn drop(&mut self) {
+            sh(&format!("umount -l {}; umount -l {1}/slow; kill $(cat {1}/pid)", self.0.display(), self.1));
+        }
+    }
+
+    #[test]
+    fn eight_resyncs_to_a_slow_disk_leave_a_healthy_replica_in_sync() {
+        if !storage_lab::is_root() {
+            return;
+        }
+        let cluster = guests::cluster(3);
+        let _disk = SlowDisk::mount(cluster.node_dir(3).join("storage"));
+        let add = "instance add -s 64M -m 32M --no-nics -o none";
+        cluster.ok(&format!("{add} -t mirror -n node2:node3 web1"));
+        guests::in_sync(&cluster, "web1");
+        let others = [1, 2, 3, 4, 5, 6, 7, 8].map(|number| format!("vm{number}"));
+        for name in &others {
+            cluster.ok(&format!("{add} -t file -n node1 {name}"));
+            fill(&disk(&cluster, name), 0..48);
+        }
+        let jobs = others
+            .each_ref()
+            .map(|name| cluster.submit(&format!("instance modify -t mirror -n node3 {name}")));
+        let replica = |name: &str| cluster.instance(name).disks.remove(0).mirrors.remove(0);
+        let has_synced = crate::cluster::wait_until(Duration::from_secs(300), || {
+            guest_io(&cluster, ["write -P 1 0 4k".to_owned()]);
+            assert_eq!(replica("web1").state, "consistent");
+            jobs.iter().all(|job| is_ended(&cluster.job(*job)))
+                && others.iter().all(|name| replica(name).state == "consistent")
+        });
+        assert!(has_synced, "{}", cluster.gnt("job list"));
+        cluster.ok("job list").does_not_say("MIRRORS_SYNC(web1)");
+    }
+}
