@@ -224,6 +224,15 @@ pub(crate) fn ask(cluster: &Cluster, instance: &str, typed: &str, wanted: &str) 
     text
 }
 
+/// Runs a shell command in the guest of web1, and returns the words that it prints after `=`, one on each line.
+#[track_caller]
+pub(crate) fn shell(cluster: &Cluster, command: &str) -> Vec<String> {
+    let said = ask(cluster, "web1", &format!("echo BEGIN$((40+2)); {command}; echo END$((40+2))\n"), "END42");
+    // The banner of a shell that is starting breaks the echo of the command into lines, which may begin with `=` too.
+    let output = said.split_once("BEGIN42").unwrap().1;
+    output.lines().filter_map(|line| Some(line.trim().strip_prefix('=')?.to_owned())).collect()
+}
+
 /// Types on an instance's console and waits until the guest's end ends it.
 #[track_caller]
 pub(crate) fn last_words(cluster: &Cluster, instance: &str, typed: &str) -> Output {

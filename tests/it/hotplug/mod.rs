@@ -4,17 +4,11 @@ mod disks;
 mod nics;
 mod rules;
 
-use crate::{cluster::Cluster, guests::ask};
+use crate::{cluster::Cluster, guests::shell};
 
 /// Makes a Linux guest deaf to PCI hotplug, whose ACPI event is number 1.
 const IGNORE_HOTPLUG: &str = "echo mask >/sys/firmware/acpi/interrupts/gpe01";
 const HANDLE_HOTPLUG: &str = "echo unmask >/sys/firmware/acpi/interrupts/gpe01";
-
-/// Runs a shell command in the guest of web1, and returns the words that it prints after `=`, one on each line.
-fn shell(cluster: &Cluster, command: &str) -> Vec<String> {
-    let said = ask(cluster, "web1", &format!("echo; {command}; echo END$((40+2))\n"), "END42");
-    said.lines().filter_map(|line| Some(line.trim().strip_prefix('=')?.to_owned())).collect()
-}
 
 /// Lists the changes that wait for the next start of web1.
 fn pending(cluster: &Cluster) -> Vec<String> {

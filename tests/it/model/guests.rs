@@ -6,14 +6,10 @@ use serde_json::json;
 
 use crate::{
     cluster::Cluster,
-    guests::{ask, booted, boots, cluster, copies_are_identical, disk_file, in_sync, machines, monitor, qmp},
+    guests::{
+        booted, boots, cluster, copies_are_identical, disk_file, in_sync, machines, monitor, qmp, shell,
+    },
 };
-
-/// Runs a shell command in the guest of web1, and returns the words that it prints after `=`, one on each line.
-pub(super) fn shell(cluster: &Cluster, command: &str) -> Vec<String> {
-    let said = ask(cluster, "web1", &format!("echo; {command}; echo END$((40+2))\n"), "END42");
-    said.lines().filter_map(|line| Some(line.trim().strip_prefix('=')?.to_owned())).collect()
-}
 
 /// Makes the guest write each disk's serial number onto that disk, in sector 8.
 pub(super) fn label_disks(cluster: &Cluster) {

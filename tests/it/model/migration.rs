@@ -4,10 +4,10 @@ use std::fs;
 
 use serde_json::json;
 
-use super::guests::{disks_have_their_own_data, label_disks, nics, shell};
+use super::guests::{disks_have_their_own_data, label_disks, nics};
 use crate::{
     cluster::Cluster,
-    guests::{booted, boots, cluster, copies_are_identical, has_status, in_sync, pid, processes},
+    guests::{booted, boots, cluster, copies_are_identical, has_status, in_sync, pid, processes, shell},
     io_errors::Monitor,
     node_programs::{has_qemu_7, prefer, qemu_10, restart_node, wrapper},
     tools::not_run,
