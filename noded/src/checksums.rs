@@ -14,7 +14,6 @@ use std::{
 
 use muster_host::{Throttle, lock};
 use muster_proto::transport::{DataChannel, DataPeer};
-use sha2::{Digest, Sha256};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
@@ -25,6 +24,7 @@ use tokio::{
 use crate::{
     image::{CAPTURE_GRANULARITY, is_zero},
     page_cache,
+    sha256::Sha256,
     sparse::{SparseFile, push_merged},
 };
 
@@ -94,7 +94,7 @@ fn digest(file: &mut SparseFile, block: Range<u64>, buffer: &mut [u8]) -> io::Re
     let data = &mut buffer
         [..if is_hole { 0 } else { usize::try_from(block.end - block.start).unwrap_or(BLOCK_BYTES) }];
     file.read_at(block.start, data)?;
-    Ok(if is_zero(data) { [0; DIGEST_BYTES] } else { Sha256::digest(&*data).into() })
+    Ok(if is_zero(data) { [0; DIGEST_BYTES] } else { Sha256::digest(&*data) })
 }
 
 fn digests(file: &mut SparseFile, batch: Range<u64>) -> io::Result<Vec<u8>> {

@@ -40,6 +40,7 @@ mod samples;
 mod seed;
 mod service;
 mod serving;
+mod sha256;
 mod share;
 mod sparse;
 pub mod storage;

@@ -10,7 +10,6 @@ use muster_core::{
 use muster_host::{
     MODE_PRIVATE, error_chain, failed, hex_of, make_private_dir, remove_file, sync_dir, write_atomic,
 };
-use sha2::{Digest, Sha256};
 
 use super::{
     Result,
@@ -19,7 +18,7 @@ use super::{
     error::{check_cancel, damaged},
     prune,
 };
-use crate::{backup::BackupError, cancel::Cancel, progress::Progress, storage::Task};
+use crate::{backup::BackupError, cancel::Cancel, progress::Progress, sha256::Sha256, storage::Task};
 
 /// The extension of the manifest's checksum, in the format of `sha256sum`.
 const MANIFEST_SUM: &str = "sha256";

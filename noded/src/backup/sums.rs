@@ -10,7 +10,6 @@ use std::{
 
 use muster_core::names::GenerationName;
 use muster_host::failed;
-use sha2::{Digest, Sha256};
 
 use super::{
     Result,
@@ -19,6 +18,7 @@ use super::{
 };
 use crate::{
     image::{bytes_u64, is_zero},
+    sha256::Sha256,
     sparse,
 };
 
@@ -32,7 +32,7 @@ const LINE_BYTES_MAX: u64 = 1024;
 pub(super) const END: u64 = u64::MAX;
 
 pub(super) fn checksum(chunk: &[u8]) -> Checksum {
-    if is_zero(chunk) { OF_ZEROS } else { Sha256::digest(chunk).into() }
+    if is_zero(chunk) { OF_ZEROS } else { Sha256::digest(chunk) }
 }
 
 fn first_line(name: &GenerationName, index: usize, parent: Option<&GenerationName>) -> String {
@@ -139,7 +139,7 @@ impl SumsWriter {
 
     /// Completes the file, and makes it durable.
     pub(super) fn finish(mut self) -> Result<()> {
-        self.put((END, self.hasher.clone().finalize().into()))?;
+        self.put((END, self.hasher.clone().finalize()))?;
         self.flush().map(drop)
     }
 

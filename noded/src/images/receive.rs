@@ -2,7 +2,6 @@
 
 use muster_core::os_image::{ImageContent, ImageFormat, OsImage, Sha256Hex};
 use muster_proto::{file_chunks::BLOCK_BYTES, image_limits::UnpackLimit, v1::FileChunk};
-use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use super::{
@@ -15,7 +14,7 @@ use super::{
     store::{ImageStore, check_digest, digest, finish_digest},
     unpack::{Unpacked, check_head, unpack},
 };
-use crate::{cancel::Cancel, image::bytes_u64};
+use crate::{cancel::Cancel, image::bytes_u64, sha256::Sha256};
 
 /// Bounds the time that one chunk takes to hash.
 const ZEROS_MAX: u64 = 1 << 30;

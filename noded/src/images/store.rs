@@ -22,7 +22,6 @@ use muster_host::{
     remove_file_durably, sync_dir,
     tasks::{self, Task},
 };
-use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use super::{
@@ -34,6 +33,7 @@ use super::{
 use crate::{
     cancel::Cancel,
     guest_users::GuestUsers,
+    sha256::Sha256,
     storage::{DiskStores, file_uuid, names},
 };
 

@@ -9,11 +9,11 @@ use std::{
 };
 
 use muster_host::hex_of;
-use sha2::{Digest, Sha256};
 
 use super::super::{ImageName, MIB};
 use crate::{
     image::is_zero,
+    sha256::Sha256,
     sparse::{Pieces, SparseFile},
 };
 
@@ -117,6 +117,8 @@ pub(crate) fn parse(text: &str) -> Option<BTreeMap<String, String>> {
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::FileExt;
+
+    use sha2::{Digest, Sha256};
 
     use super::*;
 
