@@ -143,7 +143,7 @@ mod labs {
         exporter.assert_nothing_is_left();
         storage.make_room();
 
-        // Without a daemon, QEMU gives up. The next daemon cleans up and takes a new snapshot.
+        // Without a daemon, QEMU gives up. The next daemon cleans up, and the previous export stays.
         let export = exporter.begin();
         cluster.devcluster(&["kill", "node2"]).exits(0);
         exporter.release();
@@ -151,22 +151,21 @@ mod labs {
         shell.write("third", last);
         storage.make_room();
         cluster.devcluster(&["start", "node2"]).exits(0);
-        let finished = export.finish();
+        let finished = export.finish().exits(1);
         wait_for("the daemon cleans up", || {
             cluster.log("node2").contains("removing the leftovers of an interrupted snapshot")
         });
         // On a busy machine, the master has given up on the node meanwhile, and perhaps on the undo too.
-        if !finished.status.success() {
-            finished.says(&["node unreachable"]);
-            let job = cluster.jobs().iter().map(|job| job.id).max().unwrap();
-            wait_for("node2 is back", || {
-                cluster.ok("node list --live -o state node2").stdout.contains("online")
-            });
-            if !cluster.job(job).failed_undos.is_empty() {
-                cluster.ok(&format!("job repair {job}"));
-            }
-            cluster.ok(EXPORT);
+        if !finished.stderr.contains("node unreachable") {
+            finished.says(&["the capture of the disks is lost"]);
         }
+        let job = cluster.jobs().iter().map(|job| job.id).max().unwrap();
+        wait_for("node2 is back", || cluster.ok("node list --live -o state node2").stdout.contains("online"));
+        if !cluster.job(job).failed_undos.is_empty() {
+            cluster.ok(&format!("job repair {job}"));
+        }
+        exporter.assert_exported("second", last);
+        cluster.ok(EXPORT);
         exporter.assert_exported("third", last);
         exporter.assert_nothing_is_left();
 
