@@ -8,7 +8,7 @@ use std::{
     ops::Range,
     os::unix::fs::FileExt,
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use muster_core::{
@@ -327,7 +327,14 @@ async fn contract(subject: Subject<'_>) {
     sh(subject.create_old);
     assert_ne!(sh(subject.list), "");
     adoption(&mut bench).await;
-    assert_eq!(sh(subject.list), "", "left in the pool");
+    // Ceph frees the objects of a deleted snapshot in the background.
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while let left = sh(subject.list)
+        && !left.is_empty()
+    {
+        assert!(Instant::now() < deadline, "left in the pool: {left}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
     let runtime = sh(&format!("ls {}", bench.program.path("run_dir/volumes").display()));
     assert!(
         [".json", ".raw", ".guest", ".host"].iter().all(|end| !runtime.contains(end)),
