@@ -86,8 +86,8 @@ pub(crate) struct Reading {
     source: Source,
     baseline: Option<Arc<File>>,
     size: u64,
-    /// Identifies its content.
-    pub(super) stamp: String,
+    /// Identifies its content, if a change of that would be noticed.
+    pub(super) stamp: Option<String>,
 }
 
 /// Replaces an error by the reason for which the capture has ended, if it has.
@@ -129,8 +129,7 @@ impl Reading {
         parent_mib: Option<u64>,
     ) -> Result<Self> {
         let capture = of(node, instance)?;
-        let (baseline, mut stamp) =
-            (capture.baseline(volume.name), format!("{} {}", capture.id, volume.name));
+        let baseline = capture.baseline(volume.name);
         let source = if baseline.is_none() && capture.needs_baselines && parent_mib != Some(0) {
             Err(BackupError::Refused("the previous checksums are missing".to_owned()))
         } else if capture.is_live() {
@@ -139,9 +138,14 @@ impl Reading {
             open_volume(node, volume, size_mib)
         };
         let source = explain(&capture, source)?;
-        if let Source::Volume(opened) = &source {
-            stamp.extend(node.disks.of_volume(volume)?.stamp(opened.file()));
-        }
+        let id = format!("{} {}", capture.id, volume.name);
+        let stamp = match &source {
+            Source::Guest(_) => Some(id),
+            // Without a guest, a capture preserves nothing.
+            Source::Volume(opened) => {
+                node.disks.of_volume(volume)?.stamp(opened.file()).map(|it| format!("{id} {it}"))
+            }
+        };
         Ok(Reading { capture, source, baseline, size: size_mib * MIB, stamp })
     }
 

@@ -91,7 +91,7 @@ impl Reader {
             }
             BackupImage::Changes { instance, disk, size_mib, parent_mib } => {
                 let mut disk = Reading::open(node, *instance, disk, *size_mib, *parent_mib)?;
-                let (data_bytes, stamp) = (Some(disk.data_bytes(cancel)?), Some(disk.stamp.clone()));
+                let (data_bytes, stamp) = (Some(disk.data_bytes(cancel)?), disk.stamp.clone());
                 Ok(Reader { length, data_bytes, stamp, read: Box::new(|from, sink| disk.read(from, sink)) })
             }
             BackupImage::External { path, roots, name: Some(name), index, size_mib } => {

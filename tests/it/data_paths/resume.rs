@@ -88,7 +88,25 @@ fn a_copy_resumes_after_a_restart_of_either_node_unless_the_source_has_changed()
 
 mod labs {
     use super::*;
-    use crate::data_paths::copying;
+    use crate::{data_paths::copying, pools::loop_pool, storage_lab};
+
+    #[test]
+    fn the_backup_of_a_stopped_disk_that_other_hosts_can_write_starts_again() {
+        if !storage_lab::is_root() {
+            return;
+        }
+        let (cluster, expected) = site(&[]);
+        let pool = loop_pool(&cluster);
+        cluster.ok("instance modify -t ext --pool san web1");
+        let volume = PathBuf::from(format!("{pool}/{}", cluster.instance("web1").disks[0].volume));
+        let change = || [&volume, &expected].into_iter().for_each(|path| fill(path, 0..1));
+        let (info, _) = at_half(&cluster, "backup export -n node3 --incremental web1", || {
+            restart(&cluster, "node3", change)
+        });
+        info.says(&["success"]);
+        cluster.ok(&format!("{IMPORT} -n node3 copy"));
+        assert_copy(&disk(&cluster, "copy"), &expected);
+    }
 
     #[test]
     fn the_backup_of_a_running_guest_goes_on_from_its_capture_under_another_master() {

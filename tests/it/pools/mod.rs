@@ -24,7 +24,7 @@ fn directory_pool(cluster: &Cluster, name: &str, kind: &str) -> VolumeDir {
 }
 
 /// Installs the provider `loop`, and adds its pool `san`.
-fn loop_pool(cluster: &Cluster) -> VolumeDir {
+pub(crate) fn loop_pool(cluster: &Cluster) -> VolumeDir {
     let dir = VolumeDir::new();
     storage_lab::sh(&format!("cp -a {}/providers {}/extstorage", storage_lab::DIR, cluster.dir().display()));
     cluster.ok(&format!("storage add san ext provider=loop dir={dir}"));
