@@ -1,6 +1,6 @@
 //! A pure function that builds the command line of a storage daemon.
 
-use std::{net::IpAddr, os::fd::RawFd, path::Path};
+use std::{os::fd::RawFd, path::Path};
 
 use muster_core::params::DiskAio;
 use serde_json::{Value, json};
@@ -27,8 +27,8 @@ pub(super) struct Export<'a> {
     /// Whether a write completes before it is on stable storage.
     pub(super) write_back: bool,
     pub(super) peer: &'a str,
-    pub(super) listen: IpAddr,
-    pub(super) port: u16,
+    /// The TCP socket on which it accepts its peer.
+    pub(super) listener: RawFd,
     pub(super) certificates: &'a Path,
     /// The number under which it has its control socket open; it listens there.
     pub(super) control: RawFd,
@@ -72,7 +72,7 @@ pub(super) fn arguments(export: &Export<'_>) -> Vec<String> {
     let tls = objects::credentials("tls", export.certificates, End::Server);
     let peers = objects::only_peer("peers", export.peer);
     let server = json!({
-        "addr": { "type": "inet", "host": export.listen.to_string(), "port": export.port.to_string() },
+        "addr": { "type": "fd", "str": export.listener.to_string() },
         "max-connections": CONNECTIONS_MAX, "tls-creds": "tls", "tls-authz": "peers",
     });
     let top = if export.events.is_some() { "checked" } else { "disk" };

@@ -31,7 +31,7 @@ pub(super) const PROGRAM: &str = "qemu-storage-daemon";
 /// How long it may take to serve its control socket: it has opened the file and listens by then. A connection that it does not
 /// greet is given up after 5 s, and there must be time for some more.
 const SERVE_LIMIT: Duration = Duration::from_secs(30);
-/// A free port may be taken by another before it is used; so many at once are not.
+/// A free port may be that of a revoked replica; so many in a row are not.
 const PORTS_TRIED: u32 = 5;
 
 /// The storage behind an export.
@@ -54,23 +54,19 @@ impl Serving {
         mut record: Record,
     ) -> Result<u16, ServingError> {
         self.end(copy, files)?;
-        let (listen, mut last) = (record.listen, String::new());
+        let address = record.listen;
+        let no_port = |why| ServingError::Start { copy, words: format!("cannot listen on {address}: {why}") };
         for _ in 0..PORTS_TRIED {
-            record.port = free_port(listen).map_err(|source| ServingError::Start {
-                copy,
-                words: format!("cannot listen on {listen}: {source}"),
-            })?;
-            if self.is_revoked_port(record.port)? {
+            let (listener, port) = bind(address).map_err(|error| no_port(error.to_string()))?;
+            if self.is_revoked_port(port)? {
                 continue;
             }
-            let Some(words) = self.launch(copy, files, backing, &record)? else { return Ok(record.port) };
+            record.port = port;
+            let Some(words) = self.launch(copy, files, backing, &record, listener)? else { return Ok(port) };
             self.end(copy, files)?;
-            last = words;
-            if !last.contains("in use") {
-                break;
-            }
+            return Err(ServingError::Start { copy, words });
         }
-        Err(ServingError::Start { copy, words: last })
+        Err(no_port("only the ports of revoked replicas are free".to_owned()))
     }
 
     /// Lets the storage daemon's user open the volume, if there is one, and describes its block node.
@@ -98,6 +94,7 @@ impl Serving {
         files: &Files,
         backing: Backing<'_>,
         record: &Record,
+        listener: TcpListener,
     ) -> Result<Option<String>, ServingError> {
         fs::create_dir_all(&files.folder).map_err(failed("create", &files.folder))?;
         let certificates = self.users.certificates(copy, &self.certificates, &files.folder)?;
@@ -122,8 +119,7 @@ impl Serving {
             file: &file,
             write_back: backing.write_back,
             peer: &record.peer,
-            listen: record.listen,
-            port: record.port,
+            listener: open.add(listener),
             certificates: &certificates,
             control: listen(&files.control, &mut open)?,
             pid: &files.pid,
@@ -161,7 +157,11 @@ impl Serving {
     }
 }
 
-/// A port that nobody listens on at this moment.
-fn free_port(listen: IpAddr) -> io::Result<u16> {
-    Ok(TcpListener::bind((listen, 0))?.local_addr()?.port())
+/// Listens on a free port, and returns it too.
+fn bind(address: IpAddr) -> io::Result<(TcpListener, u16)> {
+    let listener = TcpListener::bind((address, 0))?;
+    // Connections inherit this. QEMU 7.2 does not set it, so the second of two replies would wait 40 ms for a delayed ACK.
+    socket2::SockRef::from(&listener).set_tcp_nodelay(true)?;
+    let port = listener.local_addr()?.port();
+    Ok((listener, port))
 }
