@@ -1,6 +1,7 @@
 //! Copies of disks: which way their data takes, what holes cost, resuming, limits, and clones.
 
 mod clones;
+mod full_target;
 mod holes;
 mod limits;
 mod lvm;

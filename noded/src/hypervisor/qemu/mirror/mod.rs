@@ -80,6 +80,8 @@ impl GuestMirrors {
         let going = self.records.going(guest.instance);
         for (copy, _) in going.into_iter().filter(|(copy, _)| Names::of(*copy).job == job) {
             tracing::warn!(guest = %guest.instance, %copy, "a replica missed a write");
+            // The event has no error number.
+            self.records.note_failure(copy, "a write failed: the target is full, faulty or unreachable");
             if let Err(error) = self.records.set(copy, Status::Broken) {
                 tracing::error!(%copy, %error, "could not record that a replica is out of sync");
             }
@@ -186,6 +188,7 @@ impl GuestMirrors {
                 Job::Over(why) => {
                     let words = why.unwrap_or_default();
                     tracing::warn!(guest = %guest.instance, %copy, words, "a mirror failed");
+                    self.records.note_failure(copy, &words);
                     // In case this look times out.
                     self.clear_later(copy);
                     let node = disk_node(guest, client, known.disk).await?;

@@ -66,6 +66,9 @@ impl Resync {
             };
             if let Err(error) = result {
                 tracing::warn!(guest = %self.guest.instance, %copy, error = error_chain(&error), "a resync failed");
+                let why =
+                    if let HypervisorError::Mirror { why, .. } = error { why } else { error_chain(&error) };
+                self.guest.mirrors.records.note_failure(copy, &why);
                 job::cut(&self.client, copy).await;
             }
         });

@@ -219,7 +219,8 @@ impl Mirroring {
             let copies: Vec<CopyRecord> = target.links.iter().filter_map(known).collect();
             let is = |status| move |copy: &CopyRecord| copy.status == status;
             if copies.len() < target.links.len() || copies.iter().any(is(Status::Broken)) {
-                let words = format!("a mirror to {} failed before it was in sync", target.peer);
+                let mut words = format!("a mirror to {} failed before it was in sync", target.peer);
+                words.extend(copies.iter().find_map(|copy| Some(format!(": {}", copy.failure.as_ref()?))));
                 return Err(refused(guest.instance, words));
             }
             if copies.iter().all(is(Status::Ready)) {

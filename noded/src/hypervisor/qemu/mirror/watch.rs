@@ -141,6 +141,7 @@ impl GuestMirrors {
                 continue;
             }
             tracing::warn!(guest = %guest.instance, %copy, "{why}; disconnecting the replica");
+            self.records.note_failure(copy, why);
             job::cut(client, copy).await;
             if let Err(error) = self.records.set(copy, Status::Broken) {
                 tracing::error!(%copy, %error, "could not record that a replica is out of sync");

@@ -62,12 +62,15 @@ pub(crate) struct CopyRecord {
     /// Bytes copied, and all that are to be.
     #[serde(skip)]
     pub(crate) progress: (u64, u64),
+    /// The first known reason why its mirror has failed.
+    #[serde(skip)]
+    pub(crate) failure: Option<String>,
 }
 
 impl CopyRecord {
     /// Describes a replica without a mirror.
     pub(crate) fn new(instance: Uuid, disk: Option<Uuid>, status: Status) -> Self {
-        CopyRecord { instance, disk, at: None, status, guard: None, progress: (0, 0) }
+        CopyRecord { instance, disk, at: None, status, guard: None, progress: (0, 0), failure: None }
     }
 
     /// Whether it has a mirror.
@@ -236,6 +239,14 @@ impl Records {
     pub(crate) fn progress(&self, copy: Uuid, progress: (u64, u64)) {
         if let Some(known) = self.lock().get_mut(&copy) {
             known.progress = progress;
+        }
+    }
+
+    /// Remembers why a mirror has failed, for the job that waits for it. Later reasons are consequences of the first.
+    pub(crate) fn note_failure(&self, copy: Uuid, why: &str) {
+        let _turn = self.change();
+        if let Some(known) = self.lock().get_mut(&copy).filter(|_| !why.is_empty()) {
+            known.failure.get_or_insert_with(|| why.to_owned());
         }
     }
 
