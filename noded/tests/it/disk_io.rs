@@ -180,6 +180,11 @@ async fn a_storage_daemon_of_the_previous_release_is_kept_and_punches_holes() {
         socket if socket.starts_with("socket,") => {
             format!("socket,id=control,path={},server=on,wait=off", control.display())
         }
+        nbd if nbd.contains("max-connections") => {
+            let mut nbd: serde_json::Value = serde_json::from_str(nbd).unwrap();
+            nbd["addr"] = json!({ "type": "inet", "host": two.address, "port": port.to_string() });
+            nbd.to_string()
+        }
         other => other.clone(),
     };
     let arguments: Vec<String> = command_line(server)[1..].iter().map(as_released).collect();
