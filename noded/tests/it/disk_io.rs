@@ -191,7 +191,13 @@ async fn a_storage_daemon_of_the_previous_release_is_kept_and_punches_holes() {
     signal(server, Signal::KILL);
     wait_for(async || (!Path::new(&format!("/proc/{server}")).exists()).then_some(())).await;
     fs::remove_file(&control).unwrap();
-    let mut released = Command::new("qemu-storage-daemon").args(arguments).spawn().unwrap();
+    let trace = two.bench.program.path("run_dir").join("reopen.trace");
+    let mut released = Command::new("qemu-storage-daemon")
+        .args(["--trace", "qmp_*_blockdev_reopen"])
+        .args(arguments)
+        .stderr(File::create(&trace).unwrap())
+        .spawn()
+        .unwrap();
     wait_for(async || std::os::unix::net::UnixStream::connect(&control).ok()).await;
 
     assert_eq!(two.serve(12, "node1").await.unwrap(), port);
@@ -199,6 +205,10 @@ async fn a_storage_daemon_of_the_previous_release_is_kept_and_punches_holes() {
     assert_eq!(space(&one, &two), (4, 4));
     released.kill().unwrap();
     released.wait().unwrap();
+    // QEMU 7.2 punches these holes even without `discard`, which QEMU 10 requires. The 1 means success.
+    let trace = fs::read_to_string(trace).unwrap();
+    assert!(trace.contains(r#""discard": "unmap""#), "discard was not requested: {trace}");
+    assert!(trace.contains("qmp_exit_blockdev_reopen {} 1"), "{trace}");
 }
 
 #[tokio::test]
