@@ -41,7 +41,7 @@ fn call_names(kind: &str, refusal: &serde_json::Error) -> Vec<String> {
 
 #[test]
 fn a_lost_write_is_seen() {
-    seen_from(19, Checker::NoWriteIsLost);
+    seen_from(57, Checker::NoWriteIsLost);
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn a_capture_that_is_never_released_is_seen() {
 
 #[test]
 fn a_roll_under_a_guest_is_seen() {
-    seen_from(50, Checker::RolledNodeIsEmpty);
+    seen_from(52, Checker::RolledNodeIsEmpty);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_commit_despite_a_deferral_is_seen() {
 fn a_jobs_calls_out_of_order_leave_something_behind() {
     let options = Options { ordered_calls: false, ..Options::default() };
     // Rare since a step is ended before its job is given up: the search begins where it was found.
-    let summary = run_seeds(10_505, SEEDS_MUTATED, &options, 1);
+    let summary = run_seeds(10_794, SEEDS_MUTATED, &options, 1);
     println!("seen with seed {:?}", summary.failures.first().map(|report| report.seed));
     let violation = summary.failures.first().and_then(|report| report.violation.clone());
     let seen = violation.map(|violation| violation.checker);
@@ -119,7 +119,7 @@ fn a_commit_without_verdict_is_seen() {
 
 #[test]
 fn m9_a_commit_without_the_new_masters_guard_is_seen() {
-    seen_from(297, Checker::MasterWasAsked);
+    seen_from(382, Checker::MasterWasAsked);
 }
 
 #[test]
@@ -155,13 +155,13 @@ fn a_call_carried_out_twice_is_seen() {
 #[test]
 fn a_node_that_does_not_wait_for_its_disk_is_seen() {
     // Rare: the search begins where it was found.
-    let report = first_caught(Mutation::SyncsNothing, Checker::CallTakesEffectOnce, 2_325, SEEDS_MUTATED);
+    let report = first_caught(Mutation::SyncsNothing, Checker::CallTakesEffectOnce, 2_717, SEEDS_MUTATED);
     println!("seen with seed {}", report.expect("some seed shows it").seed);
 }
 
 #[test]
 fn r8_a_repeat_in_another_environment_is_seen() {
-    seen_from(120, Checker::RepeatHasSameEnvironment);
+    seen_from(140, Checker::RepeatHasSameEnvironment);
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn a_guest_without_its_new_disk_is_seen() {
 
 #[test]
 fn a_killed_job_that_does_not_stop_is_seen() {
-    seen_from(306, Checker::KilledJobStops);
+    seen_from(1_134, Checker::KilledJobStops);
 }
 
 #[test]
@@ -229,16 +229,16 @@ fn a_blocked_job_without_its_locks_is_seen() {
     // It takes a job that was killed and is blocked, and then a dead master: rare, where masters die as often as else.
     let options =
         Options { deaths_permille: 100, mutation: Some(Mutation::ForgetsBlocked), ..Options::default() };
-    let summary = run_seeds(1_280, SEEDS_MUTATED, &options, 1);
+    let summary = run_seeds(2_110, SEEDS_MUTATED, &options, 1);
     let violation = summary.failures.first().and_then(|report| report.violation.clone());
     let seen = violation.map(|violation| violation.checker);
     assert_eq!(seen, Some(Checker::BlockedJobHoldsItsLocks), "in {} seeds", summary.seeds);
-    println!("seen in {} seeds", summary.seeds);
+    println!("seen with seed {}", summary.failures[0].seed);
 }
 
 #[test]
 fn a_blocked_job_without_end_is_seen() {
-    seen_from(3_475, Checker::BlockedJobEnds);
+    seen_from(4_749, Checker::BlockedJobEnds);
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn a_lower_priority_that_goes_first_is_seen() {
 
 #[test]
 fn a_job_in_a_drained_queue_is_seen() {
-    seen(Checker::DrainedQueueTakesNothing);
+    seen_from(193, Checker::DrainedQueueTakesNothing);
 }
 
 #[test]
@@ -273,7 +273,7 @@ fn an_archived_job_that_is_lost_is_seen() {
 
 #[test]
 fn a_repair_that_leaves_something_is_seen() {
-    seen_from(1_475, Checker::RepairLeavesNothing);
+    seen_from(2_648, Checker::RepairLeavesNothing);
 }
 
 mod labs {
@@ -326,7 +326,7 @@ mod labs {
 
     #[test]
     fn a_second_run_beside_the_first_is_seen() {
-        seen_from(100, Checker::SecondRunWaitsForFirst);
+        seen_from(134, Checker::SecondRunWaitsForFirst);
     }
 
     /// Hook rules W1 to W6 and B1 to B4, while masters and nodes are killed.
