@@ -2,14 +2,9 @@
 
 use std::time::Duration;
 
-use muster_host::is_older_release;
 use muster_proto::{
-    convert::protocol2::new_fields,
-    transport::{CONNECT_LIMIT, WARNING, is_not_the_master, release_without_cluster},
-    v1::{
-        ClusterInfo, FollowJobRequest, GetClusterRequest, GetJobRequest, Job, JobEvent, SubmitRequest,
-        job_event,
-    },
+    transport::{CONNECT_LIMIT, WARNING, is_not_the_master},
+    v1::{FollowJobRequest, GetJobRequest, Job, JobEvent, SubmitRequest, job_event},
 };
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Response, Status};
@@ -101,27 +96,8 @@ pub async fn submit(
 
 /// Submits a request, unless the master would skip some of its fields. Only a request with such fields costs another call.
 async fn submit_once(master: &Master, request: &SubmitRequest) -> Result<u64, Status> {
-    let fields = request.operation.as_ref().map(new_fields).unwrap_or_default();
-    if !fields.is_empty() {
-        check_release(answer(master.queries().get_cluster(GetClusterRequest {})).await, &fields)?;
-    }
     let request = old_master::adapted(master, request.clone()).await?;
     Ok(answer(master.operations().submit(request)).await?.job_id)
-}
-
-/// Refuses the fields if the master's answer shows a release that does not know them.
-fn check_release(answered: Result<ClusterInfo, Status>, fields: &[&str]) -> Result<(), Status> {
-    let release = match answered {
-        Ok(cluster) => cluster.version,
-        Err(status) => release_without_cluster(&status).map(str::to_owned).ok_or(status)?,
-    };
-    if is_older_release(&release, "0.2.0") {
-        let fields = fields.join(", ");
-        let text =
-            format!("the master runs Muster {release}, which does not support {fields}: upgrade the master");
-        return Err(Status::failed_precondition(text));
-    }
-    Ok(())
 }
 
 /// The master may have died between taking a job and saying so.
@@ -286,23 +262,5 @@ mod tests {
         ] {
             assert_eq!(connection_lost(&status), lost, "{status:?}");
         }
-    }
-
-    #[test]
-    fn new_fields_are_refused_by_name_for_an_old_master() {
-        let check = |answered| {
-            check_release(answered, &["disks", "hv_params"]).map_err(|status| status.message().to_owned())
-        };
-        let cluster =
-            |version: &str| Ok(ClusterInfo { version: version.to_owned(), ..ClusterInfo::default() });
-        let refusal =
-            "the master runs Muster 0.1.0, which does not support disks, hv_params: upgrade the master";
-        assert_eq!(check(cluster("0.1.0")), Err(refusal.to_owned()));
-        assert_eq!(check(cluster(muster_host::VERSION)), Ok(()));
-        let before_init =
-            Status::failed_precondition("there is no cluster here: run `gnt-cluster init NAME`");
-        assert_eq!(check(Err(before_init)), Err(refusal.to_owned()));
-        assert_eq!(check(Err(muster_proto::transport::no_cluster())), Ok(()));
-        assert_eq!(check(Err(Status::unavailable("restarting"))), Err("restarting".to_owned()));
     }
 }

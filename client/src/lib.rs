@@ -25,3 +25,4 @@ pub use error::Error;
 pub use follow::{Update, ask, follow, submit};
 pub use line::Line;
 pub use muster_core::filter;
+pub use old_master::require_release;

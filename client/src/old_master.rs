@@ -1,9 +1,14 @@
-//! Support for a master before 0.3.0 during an upgrade: it knows neither workflows nor `DisksReplace.auto`.
+//! Support for a master of an earlier release during an upgrade. It skips the fields that it does not know, so a request
+//! that sets one is translated or refused.
 
 use muster_host::is_older_release;
-use muster_proto::v1::{
-    self, GetClusterRequest, InstanceInfo, ListInstancesRequest, MirrorsSync, SubmitRequest,
-    operation::Operation,
+use muster_proto::{
+    convert::protocol2::new_fields,
+    transport::release_without_cluster,
+    v1::{
+        self, BackupRemove, ClusterInfo, ExportInfo, GetClusterRequest, InstanceInfo, ListExportsRequest,
+        ListInstancesRequest, MirrorsSync, SubmitRequest, operation::Operation,
+    },
 };
 use tonic::Status;
 
@@ -14,17 +19,84 @@ pub(crate) async fn is_old(master: &Master) -> Result<bool, Status> {
     Ok(is_older_release(&ask(master, get).await?.version, "0.3.0"))
 }
 
-/// Translates `DisksReplace.auto` for a master that would ignore it, and replace healthy replicas.
-pub(crate) async fn adapted(master: &Master, request: SubmitRequest) -> Result<SubmitRequest, Status> {
-    let Some(v1::Operation { operation: Some(Operation::DisksReplace(op)) }) = &request.operation else {
-        return Ok(request);
-    };
-    if !op.auto || !is_old(master).await? {
-        return Ok(request);
+/// Refuses options that a master before `release` would ignore. Without any, it makes no call.
+///
+/// # Errors
+/// When the master is older, or does not respond.
+pub async fn require_release(master: &Master, release: &str, options: &[&str]) -> Result<(), Status> {
+    if options.is_empty() {
+        return Ok(());
     }
-    let wanted = ListInstancesRequest { names: vec![op.instance.clone()], ..Default::default() };
-    let instance = answer(master.queries().list_instances(wanted)).await?.instances.pop();
-    Ok(repair(request, instance.unwrap_or_default()))
+    check_release(answer(master.queries().get_cluster(GetClusterRequest {})).await, release, options)
+}
+
+fn check_release(
+    answered: Result<ClusterInfo, Status>,
+    needed: &str,
+    options: &[&str],
+) -> Result<(), Status> {
+    let release = match answered {
+        Ok(cluster) => cluster.version,
+        Err(status) => release_without_cluster(&status).map(str::to_owned).ok_or(status)?,
+    };
+    if is_older_release(&release, needed) {
+        let options = options.join(", ");
+        let text =
+            format!("the master runs Muster {release}, which does not support {options}: upgrade the master");
+        return Err(Status::failed_precondition(text));
+    }
+    Ok(())
+}
+
+/// Returns a request of which the master will skip nothing.
+pub(crate) async fn adapted(master: &Master, request: SubmitRequest) -> Result<SubmitRequest, Status> {
+    let request = translated(master, request).await?;
+    require_release(master, "0.2.0", &request.operation.as_ref().map(new_fields).unwrap_or_default()).await?;
+    require_release(master, "0.3.0", &fields_of_0_3_0(&request)).await?;
+    Ok(request)
+}
+
+/// Names the fields that are set, and that a master of 0.2.0 would skip.
+fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
+    let own = match request.operation.as_ref().and_then(|it| it.operation.as_ref()) {
+        Some(Operation::InstanceAdd(op)) => op.clone_of.as_ref().map(|_| "clone_of"),
+        Some(Operation::BackupRemove(op)) => op.uuid.as_ref().map(|_| "uuid"),
+        Some(
+            Operation::ClusterInit(v1::ClusterInit { defaults: Some(defaults), .. })
+            | Operation::ClusterModify(v1::ClusterModify { defaults: Some(defaults), .. }),
+        ) => defaults.copy_bandwidth.map(|_| "defaults.copy_bandwidth"),
+        _ => None,
+    };
+    own.into_iter().chain((request.copy_bandwidth > 0).then_some("copy_bandwidth")).collect()
+}
+
+/// Replaces the fields that a master before 0.3.0 can do without.
+async fn translated(master: &Master, mut request: SubmitRequest) -> Result<SubmitRequest, Status> {
+    match request.operation.as_mut().and_then(|it| it.operation.as_mut()) {
+        // It would replace healthy replicas.
+        Some(Operation::DisksReplace(op)) if op.auto && is_old(master).await? => {
+            let wanted = ListInstancesRequest { names: vec![op.instance.clone()], ..Default::default() };
+            let instance = answer(master.queries().list_instances(wanted)).await?.instances.pop();
+            return Ok(repair(request, instance.unwrap_or_default()));
+        }
+        // The console always names the UUID.
+        Some(Operation::BackupRemove(op)) if op.uuid.is_some() && is_old(master).await? => {
+            let wanted = ListExportsRequest { nodes: vec![op.node.clone()] };
+            if is_uuid_implied(op, &answer(master.queries().list_exports(wanted)).await?.exports) {
+                op.uuid = None;
+            }
+        }
+        _ => {}
+    }
+    Ok(request)
+}
+
+/// Whether the removal selects the same export of its node without its UUID.
+fn is_uuid_implied(op: &BackupRemove, exports: &[ExportInfo]) -> bool {
+    let selected = exports.iter().filter(|it| {
+        it.instance == op.instance && it.generation.as_ref().map(|it| it.number) == op.generation
+    });
+    !op.all && selected.map(|it| &it.uuid).eq(&op.uuid)
 }
 
 fn repair(request: SubmitRequest, instance: InstanceInfo) -> SubmitRequest {
@@ -51,6 +123,66 @@ mod tests {
             let instance = InstanceInfo { admin_up, degraded, ..Default::default() };
             let request = repair(SubmitRequest::default(), instance);
             assert_eq!((request.operation.is_some(), request.dry_run), (is_resync, is_dry_run));
+        }
+    }
+
+    #[test]
+    fn new_fields_are_refused_by_name_for_an_old_master() {
+        let check = |answered| {
+            check_release(answered, "0.2.0", &["disks", "hv_params"])
+                .map_err(|status| status.message().to_owned())
+        };
+        let cluster =
+            |version: &str| Ok(ClusterInfo { version: version.to_owned(), ..ClusterInfo::default() });
+        let refusal =
+            "the master runs Muster 0.1.0, which does not support disks, hv_params: upgrade the master";
+        assert_eq!(check(cluster("0.1.0")), Err(refusal.to_owned()));
+        assert_eq!(check(cluster("0.2.0")), Ok(()));
+        assert!(check_release(cluster("0.2.0"), "0.3.0", &["clone_of"]).is_err());
+        assert_eq!(check(cluster(muster_host::VERSION)), Ok(()));
+        let before_init =
+            Status::failed_precondition("there is no cluster here: run `gnt-cluster init NAME`");
+        assert_eq!(check(Err(before_init)), Err(refusal.to_owned()));
+        assert_eq!(check(Err(muster_proto::transport::no_cluster())), Ok(()));
+        assert_eq!(check(Err(Status::unavailable("restarting"))), Err("restarting".to_owned()));
+    }
+
+    #[test]
+    fn clones_limits_and_the_uuid_of_a_backup_need_release_0_3_0() {
+        let fields = |operation, copy_bandwidth| {
+            let operation = Some(v1::Operation { operation: Some(operation) });
+            fields_of_0_3_0(&SubmitRequest { operation, copy_bandwidth, ..Default::default() })
+        };
+        let add = |clone_of| Operation::InstanceAdd(v1::InstanceAdd { clone_of, ..Default::default() });
+        assert!(fields(add(None), 0).is_empty());
+        assert_eq!(fields(add(Some(v1::CloneSource::default())), 5), ["clone_of", "copy_bandwidth"]);
+        let remove = BackupRemove { uuid: Some("a".to_owned()), ..Default::default() };
+        assert_eq!(fields(Operation::BackupRemove(remove), 0), ["uuid"]);
+        let defaults = Some(v1::DefaultsChange { copy_bandwidth: Some(5), ..Default::default() });
+        let modify = v1::ClusterModify { defaults, ..Default::default() };
+        assert_eq!(fields(Operation::ClusterModify(modify), 0), ["defaults.copy_bandwidth"]);
+    }
+
+    #[test]
+    fn an_old_master_removes_a_backup_only_if_it_would_select_the_named_one() {
+        let export = |uuid: &str, instance: &str, number: Option<u32>| ExportInfo {
+            uuid: uuid.to_owned(),
+            instance: instance.to_owned(),
+            generation: number.map(|number| v1::GenerationInfo { number, ..Default::default() }),
+            ..Default::default()
+        };
+        let exports = [export("a", "web1", None), export("b", "web1", Some(1)), export("c", "web2", None)];
+        for (uuid, generation, all, expected) in [
+            ("a", None, false, true),
+            ("b", Some(1), false, true),
+            ("b", None, false, false),
+            ("c", None, false, false),
+            ("a", Some(2), false, false),
+            ("a", None, true, false),
+        ] {
+            let (instance, uuid) = ("web1".to_owned(), Some(uuid.to_owned()));
+            let op = BackupRemove { instance, uuid, generation, all, ..Default::default() };
+            assert_eq!(is_uuid_implied(&op, &exports), expected, "{op:?}");
         }
     }
 }

@@ -6,6 +6,7 @@ mod incompatible;
 mod interface;
 mod listings;
 mod newer;
+mod old_master;
 mod real_releases;
 mod recorded;
 mod state;

@@ -5,14 +5,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use muster_client::{Master, Update, answer, ask};
+use muster_client::{Master, Update, ask, require_release};
 use muster_core::{model::CopyState, names::InstanceName, ops::MirrorsSync};
-use muster_host::is_older_release;
 use muster_proto::{
     progress::{Estimator, percent},
     v1::{
-        CopyKind, CopyProgress, DiskInfo, GetClusterRequest, InstanceInfo, JobEvent, ListInstancesRequest,
-        MirrorInfo, MirrorStatus, StepProgress, job_event::Event,
+        CopyKind, CopyProgress, DiskInfo, InstanceInfo, JobEvent, ListInstancesRequest, MirrorInfo,
+        MirrorStatus, StepProgress, job_event::Event,
     },
 };
 use tokio::time::sleep;
@@ -41,12 +40,7 @@ pub(super) async fn run(
     flags: &OperationFlags,
 ) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
-    let release = answer(master.queries().get_cluster(GetClusterRequest {})).await?.version;
-    if is_older_release(&release, "0.2.0") {
-        let text =
-            format!("the master runs Muster {release}, which does not support --wait: upgrade the master");
-        return Err(Failure::Refused(text));
-    }
+    require_release(&master, "0.2.0", &["--wait"]).await?;
     let started = Instant::now();
     let mut instance = query(&master, &name).await?;
     // The job skips a replica whose failure the master has not recorded yet.

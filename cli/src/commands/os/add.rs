@@ -1,6 +1,6 @@
 //! `gnt-os add`: uploads a file, and submits the operation that makes it an image.
 
-use muster_client::{Master, answer};
+use muster_client::{Master, answer, require_release};
 use muster_core::names::OsName;
 use muster_proto::v1::{self, upload_image_request::Part};
 use tokio::sync::{mpsc, oneshot};
@@ -24,6 +24,7 @@ pub(super) async fn run(
     flags: &OperationFlags,
 ) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
+    require_release(&master, "0.3.0", checks.max_size.map(|_| "--max-size").as_slice()).await?;
     answer(master.images().check_image_name(v1::CheckImageNameRequest { name: name.to_string() })).await?;
     let v1::UploadImageResponse { node, upload, content, warnings } =
         upload(&master, name, source, checks).await?;

@@ -1,0 +1,71 @@
+//! New clients and a master of release 0.2.0, which skips the fields that it does not know.
+
+use std::{collections::BTreeSet, fs};
+
+use prost::Message;
+use prost_types::FileDescriptorSet;
+
+use super::{V0_2_0, recorded::release_dir};
+
+/// Lists the fields of a submission that a release would skip. It refuses an unknown operation itself.
+fn skipped_by(release: &str) -> BTreeSet<String> {
+    let released = fs::read_to_string(release_dir(release).join("interface.txt")).unwrap();
+    let files = FileDescriptorSet::decode(muster_proto::DESCRIPTORS).unwrap().file;
+    let (mut open, mut seen, mut skipped) = (vec!["SubmitRequest"], BTreeSet::new(), BTreeSet::new());
+    while let Some(name) = open.pop() {
+        let message = files.iter().flat_map(|file| &file.message_type).find(|it| it.name() == name);
+        for field in message.filter(|_| seen.insert(name)).into_iter().flat_map(|it| &it.field) {
+            let path = format!("{name}.{}", field.name());
+            if released.contains(&format!("\nprotobuf {path} ")) {
+                open.extend(field.type_name().strip_prefix(".muster.v1."));
+            } else if name != "Operation" {
+                skipped.insert(path);
+            }
+        }
+    }
+    skipped
+}
+
+#[test]
+fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
+    let handled = [
+        "BackupRemove.uuid",
+        // Without it, that master refuses the user data.
+        "CloudInitChange.any_user_data",
+        "DefaultsChange.copy_bandwidth",
+        "DisksReplace.auto",
+        "InstanceAdd.clone_of",
+        "SubmitRequest.copy_bandwidth",
+    ];
+    assert_eq!(
+        Vec::from_iter(skipped_by(V0_2_0)),
+        handled,
+        "refuse or translate a new field in client/src/old_master.rs, and list it here"
+    );
+}
+
+mod long {
+    use crate::{cluster::Cluster, copy_failures::released_programs};
+
+    #[test]
+    fn options_that_a_master_of_0_2_0_would_ignore_are_refused() {
+        let cluster = Cluster::of_build(&released_programs(), &["--nodes", "2"], |_| {});
+        cluster.ok("instance add -t file -n node1 -s 1M -o none --no-start web1");
+        cluster.ok("backup export -n node2 web1");
+        let (export, other) = (cluster.exports().remove(0).uuid, cluster.instance("web1").uuid);
+        let image = cluster.dir().join("image");
+        std::fs::write(&image, [1; 4096]).unwrap();
+        for (line, option) in [
+            (format!("backup remove -n node2 --uuid {other} web1").as_str(), "uuid"),
+            ("instance clone -t file -n node1 -s 1M web1 web2", "clone_of"),
+            ("backup export -n node2 --bwlimit 1M web1", "copy_bandwidth"),
+            ("cluster modify --copy-bandwidth 1M", "defaults.copy_bandwidth"),
+            (&format!("os add --max-size 1M data {}", image.display()), "--max-size"),
+        ] {
+            cluster.gnt(line).exits(1).says(&[&format!("0.2.0, which does not support {option}: upgrade")]);
+        }
+        assert_eq!((cluster.instances().len(), cluster.exports().len()), (1, 1));
+        cluster.ok(&format!("backup remove -n node2 --uuid {export} web1"));
+        assert!(cluster.exports().is_empty());
+    }
+}
