@@ -190,7 +190,8 @@ mod labs {
         let log = host.bench.folder().join("console.log");
         let tried =
             || Some(String::from_utf8_lossy(&fs::read(&log).ok()?).matches("BdsDxe: failed to load").count());
-        wait_within(BOOT_LIMIT, async || (tried()? >= 16).then_some(())).await;
+        // OVMF needs some 30 s of CPU time for these devices. Beside labs of a higher priority, it gets a fraction of a core.
+        wait_within(4 * BOOT_LIMIT, async || (tried()? >= 16).then_some(())).await;
         all_regions_are_mapped(&host, "firmware=uefi");
     }
 
