@@ -91,6 +91,27 @@ fn a_clone_of_a_running_guest_has_its_disk_of_one_moment() {
 
 mod labs {
     use super::*;
+    use crate::data_paths::IMPORT;
+
+    /// All of them capture the disk, and so work with its dirty bitmaps.
+    #[test]
+    fn clones_and_live_exports_hide_no_write_from_the_next_incremental_backup() {
+        let cluster = guests::cluster(3);
+        add_with_data(&cluster, 4);
+        cluster.ok("instance start web1");
+        cluster.ok("backup export -n node3 --incremental web1");
+        for (mib, line) in (1..).zip([
+            "instance clone --no-start -n node2 web1 beside",
+            "instance clone --no-start -n node3 web1 elsewhere",
+            "backup export -n node1 --noshutdown web1",
+            "backup export -n node3 --incremental web1",
+        ]) {
+            guest_io(&cluster, [format!("write -P {mib} {mib}M 64k")]);
+            cluster.ok(line).does_not_say("full backup");
+        }
+        cluster.ok(&format!("{IMPORT} -n node3 --generation 2 copy"));
+        assert_copy(&disk(&cluster, "copy"), &disk(&cluster, "web1"));
+    }
 
     /// Installs an image twice and clones it in the pool `tested`, and removes all but the last instance. `shares` is a
     /// command that succeeds if the volume `$id` shares blocks, and `leftovers` lists the pool.

@@ -93,14 +93,36 @@ mod long {
     use super::*;
     use crate::copy_failures::released_programs;
 
-    #[test]
-    fn the_master_relays_from_and_to_a_node_of_release_0_2_0() {
-        let cluster = Cluster::of_build(&released_programs(), &["--nodes", "3"], |_| {});
+    /// Starts a cluster in which only node3 runs 0.2.0.
+    fn with_old_node(args: &[&str]) -> Cluster {
+        let cluster = Cluster::of_build(&released_programs(), &[&["--nodes", "3"], args].concat(), |_| {});
         for daemon in ["master", "node1", "node2"] {
             cluster.devcluster(&["kill", daemon]).exits(0);
             cluster.devcluster(&["start", daemon]).exits(0);
         }
         (1..=3).for_each(|node| is_online(&cluster, node));
+        cluster
+    }
+
+    #[test]
+    fn a_guest_that_runs_on_a_node_of_release_0_2_0_is_exported_and_cloned() {
+        let cluster = with_old_node(&["--hypervisor", "qemu"]);
+        cluster.ok("cluster modify --accel tcg");
+        let expected = add_with_data(&cluster, 16);
+        cluster.ok("instance move -f -n node3 web1");
+        cluster.ok("instance start web1");
+        written_by_master(&cluster, "backup export -n node3 --noshutdown web1", Some("node3"));
+        written_by_master(&cluster, "instance clone --no-start -n node2 web1 elsewhere", Some("node3"));
+        cluster.ok("instance clone --no-start -n node3 web1 beside");
+        cluster.ok(&format!("{IMPORT} -n node2 copy"));
+        for instance in ["copy", "elsewhere", "beside"] {
+            assert_copy(&disk(&cluster, instance), &expected);
+        }
+    }
+
+    #[test]
+    fn the_master_relays_from_and_to_a_node_of_release_0_2_0() {
+        let cluster = with_old_node(&[]);
         let (expected, why) = (add_with_data(&cluster, 16), Some("node3"));
         written_by_master(&cluster, "backup export -n node3 --incremental web1", why);
         cluster.ok("instance grow-disk web1 0 1M");
