@@ -5,9 +5,9 @@
 
 use uuid::Uuid;
 
-use super::Engine;
+use super::{Engine, Job, Stage};
 use crate::{
-    calls::{Call, Image, MasterCall},
+    calls::{Call, Image, MasterCall, MirrorCall, NodeCall},
     edit::Edit,
     model::{CopyState, Instance},
     names::InstanceName,
@@ -62,6 +62,29 @@ impl Engine {
         }
         if !edits.is_empty() {
             self.apply(edits);
+        }
+    }
+}
+
+impl Job {
+    /// Lists the replicas that were lost since the job was planned, and that it will commit as such.
+    pub fn lost_replicas(&self) -> Vec<Uuid> {
+        let lost = self.extra_edits.iter().filter_map(|edit| {
+            let Edit::ReplicaLost { replica, .. } = edit else { return None };
+            Some(*replica)
+        });
+        lost.collect()
+    }
+
+    /// Keeps the current step from telling the primary that a replica is in sync although the copy to it has failed.
+    pub(super) fn distrust_lost_replicas(&mut self) {
+        let lost = self.lost_replicas();
+        let (prepared, Stage::Step { index, .. }) = self.work_mut() else { return };
+        let call = prepared.plan.steps.get_mut(*index).map(|step| &mut step.call);
+        if let Some(Call::Node(_, NodeCall::Mirror(MirrorCall::Trust { copies, disks, .. }))) = call {
+            let pairs = copies.iter().zip(&*disks);
+            *disks = pairs.filter(|(copy, _)| !lost.contains(copy)).map(|(_, disk)| *disk).collect();
+            copies.retain(|copy| !lost.contains(copy));
         }
     }
 }

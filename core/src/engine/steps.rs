@@ -17,6 +17,7 @@ use crate::{
 impl Engine {
     /// Begins the step that the job has come to, or commits after the last.
     pub(super) fn run_step(&mut self, id: u64, now: Now) {
+        self.job_mut(id).distrust_lost_replicas();
         let (prepared, Stage::Step { index, outputs }) = self.job_mut(id).work_mut() else {
             unreachable!("job {id} begins a step at another stage")
         };

@@ -10,6 +10,7 @@ mod idle_connections;
 mod moves;
 mod old_primary;
 mod primary;
+mod reinstall;
 mod replies;
 mod restarts;
 mod secondary;
