@@ -9,7 +9,7 @@ use muster_core::{
     edit::{ConfigPart, Edit},
     engine::{Job, JobBrief, Outcome, Stage},
     hooks::{HookPhase, OnUnreachable},
-    model::Cluster,
+    model::{Cluster, CopyState},
     ops::StepKind,
 };
 use muster_master::{
@@ -143,6 +143,7 @@ impl Simulation {
                 allowed.extend(keys_of_edits(job));
             }
             allowed.extend(key_of_checked_replicas(job));
+            allowed.extend(released.cluster.iter().flat_map(|cluster| keys_of_lost_replicas(job, cluster)));
         }
         self.check_begun(&before);
         self.check_repairs(&released.jobs);
@@ -362,6 +363,15 @@ fn key_of_checked_replicas(job: &Job) -> Option<String> {
         let StepKind::ChecksCopies { check } = &step.kind else { return None };
         Some(keys::instance(&check.instance))
     })
+}
+
+/// Returns the records of the replicas to which a job has failed to copy. They are marked stale before it commits.
+fn keys_of_lost_replicas(job: &Job, cluster: &Cluster) -> Vec<String> {
+    let lost = job.lost_replicas();
+    let owners = cluster.instances.values().filter(|instance| {
+        instance.replicas().any(|it| lost.contains(&it.volume.name) && it.state == CopyState::Stale)
+    });
+    owners.map(|instance| keys::instance(&instance.name)).collect()
 }
 
 /// The records that a job's commit may write.
