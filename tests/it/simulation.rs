@@ -64,6 +64,20 @@ fn a_roll_under_a_guest_is_seen() {
     seen_from(52, Checker::RolledNodeIsEmpty);
 }
 
+/// In this seed, a migration to the node is still running when its roll finds it empty.
+#[test]
+fn a_roll_does_not_overlook_an_arriving_guest() {
+    let options = Options {
+        storage: true,
+        events: 600,
+        faults_permille: 80,
+        deaths_permille: 10,
+        ..Options::default()
+    };
+    let summary = run_seeds(891, 1, &options, 1);
+    assert!(summary.failures.is_empty(), "{:?}", summary.failures[0].violation);
+}
+
 #[test]
 fn an_overfull_node_is_seen() {
     seen(Checker::NoNodeIsOverfull);

@@ -63,6 +63,7 @@ impl Engine {
     /// Checks that the nodes have room for a prepared job, and starts its pre hooks. From then on its plan is a claim.
     pub(super) fn start_round(&mut self, id: u64, mut prepared: Prepared, now: Now) -> Result<(), Refusal> {
         prepared.plan.claim().map_or(Ok(()), |instance| self.claimed_addresses(id).check(instance))?;
+        self.check_emptying(id, &prepared.plan)?;
         prepared.plan.warnings.extend(self.check_room(id, &prepared)?);
         for warning in &prepared.plan.warnings {
             self.job_mut(id).log_once(now.wall_ms, Level::Warning, warning.clone());

@@ -35,6 +35,7 @@ mod call_id;
 mod cleanups;
 mod deferral;
 mod elected;
+mod emptying;
 mod ending;
 mod exports;
 mod filtering;

@@ -22,9 +22,13 @@ impl Job {
 
     /// Returns the instance that the job is about to commit.
     pub(in crate::engine) fn uncommitted_instance(&self) -> Option<&Instance> {
+        self.uncommitted_plan()?.claim()
+    }
+
+    pub(in crate::engine) fn uncommitted_plan(&self) -> Option<&crate::ops::Plan> {
         let is_open =
             !self.committed && !self.submission.dry_run && !matches!(self.stage()?, Stage::Placing(_));
-        self.prepared().filter(|_| is_open)?.plan.claim()
+        Some(&self.prepared().filter(|_| is_open)?.plan)
     }
 }
 
