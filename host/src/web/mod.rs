@@ -3,11 +3,13 @@
 mod config;
 mod edit;
 mod password;
+mod token;
 mod users;
 
 pub use self::{
     config::{CONFIG_FILE, WebConfig},
     edit::{UsersEditor, replace_user},
-    password::{PASSWORD_BYTES_MAX, Password, REALM},
+    password::{PASSWORD_BYTES_MAX, Password, REALM, check_argon2},
+    token::{SESSION_PREFIX, TOKEN_PREFIX, new_session, new_token, secret_hash},
     users::{Rights, USERS_BYTES_MAX, User, check_user_name, parse_users},
 };

@@ -88,7 +88,8 @@ fn are_equal(one: &str, other: &str) -> bool {
     Sha256::digest(one) == Sha256::digest(other)
 }
 
-fn check_argon2(text: &str) -> Result<(), String> {
+/// Checks that a PHC string is whole, and cheap enough to verify at each login.
+pub fn check_argon2(text: &str) -> Result<(), String> {
     let is_whole = |hash: &PasswordHash| {
         hash.hash.is_some()
             && Algorithm::try_from(hash.algorithm.as_str()).is_ok()
