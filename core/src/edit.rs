@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
+    access,
     calls::{Cleanup, MirrorStatus, Output},
     groups::Group,
     hooks::HookPolicy,
@@ -211,6 +212,12 @@ pub enum Edit {
     CleanupRemove {
         id: CleanupId,
     },
+    AccessPut {
+        record: Box<access::Record>,
+    },
+    AccessRemove {
+        key: access::Key,
+    },
 }
 
 /// A part of the configuration that a commit changes, and whose records must be written.
@@ -223,6 +230,7 @@ pub enum ConfigPart {
     Export(Uuid),
     Image(OsName),
     Client(ClientName),
+    Access(access::Key),
     Cleanup(CleanupId),
     Group(Uuid),
     Network(Uuid),
@@ -248,6 +256,7 @@ impl ConfigPart {
             | ConfigPart::Export(_)
             | ConfigPart::Image(_)
             | ConfigPart::Client(_)
+            | ConfigPart::Access(_)
             | ConfigPart::Cleanup(_)
             | ConfigPart::Group(_)
             | ConfigPart::Network(_)
@@ -313,6 +322,8 @@ impl Edit {
             | Edit::ImagePut { .. }
             | Edit::ImageRemove { .. }
             | Edit::ClientRemove { .. }
+            | Edit::AccessPut { .. }
+            | Edit::AccessRemove { .. }
             | Edit::GroupPut { .. }
             | Edit::GroupRemove { .. }
             | Edit::NodeGroupSet { .. }
@@ -359,6 +370,8 @@ impl Edit {
             Edit::ImageRemove { image } => ConfigPart::Image(image.clone()),
             Edit::ClientPut { client } => ConfigPart::Client(client.name.clone()),
             Edit::ClientRemove { client } => ConfigPart::Client(client.clone()),
+            Edit::AccessPut { record } => ConfigPart::Access(record.key()),
+            Edit::AccessRemove { key } => ConfigPart::Access(key.clone()),
             Edit::GroupPut { group } => ConfigPart::Group(group.uuid),
             Edit::GroupRemove { group } => ConfigPart::Group(*group),
             Edit::NodeGroupSet { node, .. } => ConfigPart::Node(node.clone()),
@@ -430,6 +443,8 @@ impl Edit {
             Edit::ImageRemove { image } => drop(cluster.images.remove(&image)),
             Edit::ClientPut { client } => drop(cluster.clients.insert(client.name.clone(), client)),
             Edit::ClientRemove { client } => drop(cluster.clients.remove(&client)),
+            Edit::AccessPut { record } => cluster.access.put(*record),
+            Edit::AccessRemove { key } => cluster.access.remove(&key),
             Edit::GroupPut { group } => drop(cluster.groups.insert(group.uuid, group)),
             Edit::GroupRemove { group } => drop(cluster.groups.remove(&group)),
             Edit::NodeGroupSet { node, group } => {

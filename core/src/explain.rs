@@ -43,6 +43,8 @@ pub struct ExplainRequest<'a> {
     /// The nodes' resources, for an operation that leaves nodes open.
     pub hosts: Option<&'a Hosts>,
     pub user: &'a str,
+    pub caller: Option<&'a crate::access::Caller>,
+    pub is_confined: bool,
     pub reason: &'a str,
     /// Checks and pre scripts only.
     pub dry_run: bool,
@@ -83,6 +85,7 @@ pub fn explain(question: ExplainRequest<'_>) -> Result<Explanation, Refusal> {
 fn prepare(question: ExplainRequest<'_>, drawing: u8) -> Result<Prepared, Refusal> {
     let cluster = cluster_for(question.cluster, question.new_cluster)?;
     let context = SubmitContext {
+        is_confined: question.is_confined,
         // The seeds differ in every byte, and so in each part from which a UUID or a MAC address is derived.
         seed: Uuid::from_bytes([0xf0 + drawing; 16]),
         pending: question.pending.cloned(),
@@ -108,7 +111,9 @@ fn prepare(question: ExplainRequest<'_>, drawing: u8) -> Result<Prepared, Refusa
         hosts: question.hosts,
     };
     let (user, reason, dry_run) = (question.user, question.reason, question.dry_run);
-    let job = JobFacts { id: 1 + u64::from(drawing), user, reason, dry_run };
+    let project = question.op.project(cluster).map(|it| it.name.as_str());
+    let job =
+        JobFacts { id: 1 + u64::from(drawing), user, reason, dry_run, caller: question.caller, project };
     resolved(question.op, given)?.prepare(given, &job)
 }
 
@@ -137,6 +142,8 @@ mod tests {
             undone: &[],
             repair: context.repair.as_ref(),
             user: "root",
+            caller: None,
+            is_confined: false,
             reason: "because",
             dry_run: false,
             now_ms: 5,
@@ -157,7 +164,14 @@ mod tests {
             let local = &cluster.master;
             let explained = explain(question(&op, &cluster, &context, local)).unwrap();
             let given = CheckInput { cluster: &cluster, context: &context, local, undone: &[], hosts: None };
-            let job = JobFacts { id: 17, user: "root", reason: "because", dry_run: false };
+            let job = JobFacts {
+                id: 17,
+                user: "root",
+                reason: "because",
+                dry_run: false,
+                caller: None,
+                project: op.project(&cluster).map(|it| it.name.as_str()),
+            };
             let right = op.prepare(given, &job).unwrap();
             assert_eq!(explained.prepared.nodes, right.nodes, "{op:?}");
             assert_eq!(explained.prepared.master_post, right.master_post);

@@ -2,6 +2,7 @@
 //!
 //! Nothing here does I/O, reads a clock, generates random numbers or waits.
 
+pub mod access;
 pub mod amounts;
 pub mod calls;
 pub mod certificates;

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     devices::Mac,
-    names::{ClientName, GroupName, InstanceName, NetworkName, NodeName, OsName},
+    names::{ClientName, GroupName, InstanceName, NetworkName, NodeName, OsName, ProjectName},
 };
 
 /// The mode in which a lock is held.
@@ -80,6 +80,10 @@ pub enum LockName<'a> {
     Roll,
     /// The spare memory of a node, which a live import from Ganeti needs.
     Handover(&'a NodeName),
+    /// The records of all projects, users, tokens and grants.
+    Access,
+    /// That a project exists. Shared by whoever puts something into it.
+    Project(&'a ProjectName),
 }
 
 impl fmt::Display for LockName<'_> {
@@ -104,6 +108,8 @@ impl fmt::Display for LockName<'_> {
             LockName::InstanceNetworks => f.write_str("instance-networks"),
             LockName::Groups => f.write_str("groups"),
             LockName::Subnets => f.write_str("subnets"),
+            LockName::Access => f.write_str("access"),
+            LockName::Project(name) => write!(f, "project:{name}"),
             LockName::Roll => f.write_str("roll"),
             LockName::Handover(node) => write!(f, "handover:{node}"),
         }

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
+    access::Access,
     calls::Cleanup,
     certificates::{ClientRole, Fingerprint},
     groups::Group,
@@ -102,6 +103,8 @@ pub struct Cluster {
     pub transition: Option<Arc<Transition>>,
     #[serde(default, skip_serializing_if = "Unconfirmed::is_empty")]
     pub unconfirmed: Arc<Unconfirmed>,
+    #[serde(default, skip_serializing_if = "Access::is_empty")]
+    pub access: Access,
 }
 
 /// What [`Cluster::resume_limit_ms`] is at first: an hour.
@@ -187,4 +190,7 @@ pub struct Client {
     pub fingerprint: Fingerprint,
     /// Milliseconds since 1970.
     pub created_ms: u64,
+    /// The project in which it has its role; `None` for the whole cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<Uuid>,
 }

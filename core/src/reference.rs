@@ -16,6 +16,7 @@ use std::{
 };
 
 use crate::{
+    access::Caller,
     devices::DeviceName,
     hooks::{DELAY_VARIABLE, HookPhase, HooksVersion},
     model::Cluster,
@@ -105,7 +106,30 @@ pub struct Reference {
 }
 
 /// Variables of every operation, of the daemon's making included: when they are there and what they are.
-const COMMON: [(&str, Presence, &str); 19] = [
+const COMMON: [(&str, Presence, &str); 27] = [
+    (
+        "CALLER_ADDRESS",
+        Presence::Always,
+        "the caller's IP address, or the node of a local caller; may be empty",
+    ),
+    (
+        "CALLER_GATEWAY",
+        Presence::Always,
+        "the gateway that passed the request on, as KIND:NAME; may be empty",
+    ),
+    ("CALLER_GROUPS", Presence::Always, "the caller's groups, separated by commas; may be empty"),
+    ("CALLER_KIND", Presence::Always, "local, certificate, token, password, oidc or system"),
+    (
+        "CALLER_LOGIN_USER",
+        Presence::Always,
+        "a local caller's login user, which sudo does not change; may be empty",
+    ),
+    (
+        "CALLER_NAME",
+        Presence::Always,
+        "the caller's name, unique only within its kind; USER/TOKEN for a token",
+    ),
+    ("CALLER_ROLE", Presence::Always, "the caller's role for this request: reader, operator or admin"),
     ("CLUSTER", Presence::Always, "the cluster's name"),
     ("DATA_DIR", Presence::Always, "directory with cluster data in plain files, such as ssconf_node_list"),
     ("DRY_RUN", Presence::Sometimes, "True in a dry run, in which the operation is not carried out"),
@@ -126,7 +150,11 @@ const COMMON: [(&str, Presence, &str); 19] = [
     ("HOST_TYPE", Presence::Always, "that node's role: MASTER or NODE"),
     ("JOB_ID", Presence::Always, "the job ID"),
     ("JOB_REASON", Presence::Always, "the reason given with --reason; may be empty"),
-    ("JOB_USER", Presence::Always, "the user who submitted the job"),
+    (
+        "JOB_USER",
+        Presence::Always,
+        "who submitted the job, for display; decide by CALLER_KIND and CALLER_NAME",
+    ),
     ("MASTER", Presence::Always, "the master node's name"),
     ("OBJECT_TYPE", Presence::Always, "INSTANCE, NODE, CLUSTER, GROUP or NETWORK"),
     (
@@ -141,6 +169,7 @@ const COMMON: [(&str, Presence, &str); 19] = [
         Presence::Always,
         "the instance, node, cluster, group or network that the operation acts on",
     ),
+    ("PROJECT", Presence::Always, "the project of the instance; empty if the job concerns none"),
 ];
 
 /// What the operations' own variables are.
@@ -280,6 +309,7 @@ fn with_optional_variables(mut cluster: Cluster) -> Cluster {
 /// instances are there once more with their optional variables, where the operation can be done so.
 pub fn prepared_examples(version: HooksVersion, dry_run: bool) -> Vec<(&'static str, Prepared)> {
     let mut all = Vec::new();
+    let caller = Caller::example();
     for (mut cluster, context, op) in all_examples() {
         let row = op.row();
         if row.prefix_in(version).is_none() {
@@ -289,7 +319,11 @@ pub fn prepared_examples(version: HooksVersion, dry_run: bool) -> Vec<(&'static 
         let prepare = |cluster: &Cluster| {
             let given =
                 CheckInput { cluster, context: &context, local: &cluster.master, undone: &[], hosts: None };
-            op.prepare(given, &JobFacts { id: 17, user: "root", reason: "", dry_run })
+            let project = (row.object == ObjectKind::Instance).then_some("default");
+            op.prepare(
+                given,
+                &JobFacts { id: 17, user: "root", reason: "", dry_run, caller: Some(&caller), project },
+            )
         };
         all.push((row.op_id, prepare(&cluster).expect("an operation's own examples pass its check")));
         if row.object == ObjectKind::Instance {

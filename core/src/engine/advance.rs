@@ -18,6 +18,7 @@ impl Engine {
         let before = self.jobs.insert(id, Job::new(submission));
         assert!(before.is_none(), "job {id} is submitted twice");
         self.active += 1;
+        self.note_project(id);
         self.touch(id);
         if !self.cancel_if_rejected(id, now) {
             self.look_at_dependencies(id, now);
@@ -55,6 +56,7 @@ impl Engine {
         job.masters = vec![local];
         job.started_ms = Some(now.wall_ms);
         job.timings.locks_ms = waited;
+        self.note_project(id);
         if let Err(refusal) = self.check_same_object(id).and_then(|()| self.place(id, now)) {
             self.refuse(id, &refusal, now);
         }
@@ -64,6 +66,7 @@ impl Engine {
     pub(super) fn start_round(&mut self, id: u64, mut prepared: Prepared, now: Now) -> Result<(), Refusal> {
         prepared.plan.claim().map_or(Ok(()), |instance| self.claimed_addresses(id).check(instance))?;
         self.check_emptying(id, &prepared.plan)?;
+        self.check_quota(id, &prepared.plan)?;
         prepared.plan.warnings.extend(self.check_room(id, &prepared)?);
         for warning in &prepared.plan.warnings {
             self.job_mut(id).log_once(now.wall_ms, Level::Warning, warning.clone());
@@ -115,6 +118,8 @@ impl Engine {
         pending_addresses.requested = self.locks.rival_addresses(id);
         let context = &SubmitContext { pending_addresses, ..self.jobs[&id].submission.context.clone() };
         let cluster = cluster_for(self.cluster.as_ref(), context.new_cluster.as_deref())?;
+        let confined = self.confine(id, cluster)?;
+        let cluster = confined.as_ref().unwrap_or(cluster);
         let (undone, hosts) = (self.undone_calls(), Some(self.ledger.hosts()));
         check(CheckInput { cluster, context, local: &self.local, undone: &undone, hosts })
     }
@@ -220,6 +225,7 @@ impl Engine {
         self.waiting_since.remove(&id);
         if self.jobs[&id].ended_ms.is_none() {
             self.active -= 1;
+            self.output.changes.ended.push(id);
             let job = self.job_mut(id);
             job.ended_ms = Some(now.wall_ms);
             if let JobPhase::Ending { outcome: Outcome::Error(error), .. } = &job.phase {

@@ -7,7 +7,10 @@ use serde::{Deserialize, Deserializer, Serializer, de::Error};
 use uuid::Uuid;
 
 use super::{Dependency, Ending, Engine, Job, JobError, Outcome, Priority, Timings};
-use crate::ops::{ROWS, Row};
+use crate::{
+    access::{Caller, ProjectRef},
+    ops::{ROWS, Row},
+};
 
 /// A job as lists show it, without its current activity. Kept as a record of the store while its job is listed.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, Deserialize)]
@@ -18,6 +21,10 @@ pub struct JobBrief {
     pub row: &'static Row,
     pub target: String,
     pub user: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub caller: Option<Arc<Caller>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<ProjectRef>,
     pub reason: String,
     pub dry_run: bool,
     pub request_id: String,
@@ -63,6 +70,8 @@ impl Job {
             row: submission.op.row(),
             target: submission.op.target(),
             user: submission.user.clone(),
+            caller: submission.context.caller.clone(),
+            project: submission.context.project.clone(),
             reason: submission.reason.clone(),
             dry_run: submission.dry_run,
             request_id: submission.request_id.clone(),

@@ -13,6 +13,7 @@ use super::{
     Engine, ErrorKind, Job, JobError, JobPhase, Level, LogEntry, Now, Outcome, operation_file::object_uuid,
 };
 use crate::{
+    access::Caller,
     hooks::{DeferLimits, HookPhase, NodeAnswer, Objection, Verdict, summaries, timestamp},
     names::NodeName,
     ops::{GLOBAL_PREFIX, Prepared, Refusal},
@@ -43,6 +44,9 @@ pub struct Deferral {
     pub reason: String,
     /// The users who asked for a retry, each once.
     pub retried_by: Vec<String>,
+    /// The same as callers, of which several can have one name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub retry_callers: Vec<Caller>,
     /// A user has asked for a retry since the last round began.
     pub is_retry_requested: bool,
     /// The UUID of the operation's object, if it existed in the first round.
@@ -104,6 +108,7 @@ impl Engine {
                 deadline_ms: now.wall_ms,
                 reason: String::new(),
                 retried_by: Vec::new(),
+                retry_callers: Vec::new(),
                 is_retry_requested: false,
                 object,
                 unanswered: BTreeSet::new(),
@@ -188,7 +193,8 @@ impl Engine {
         }
     }
 
-    pub(super) fn retry_job(&mut self, id: u64, user: String, now: Now) {
+    pub(super) fn retry_job(&mut self, id: u64, caller: Caller, now: Now) {
+        let user = caller.job_user();
         if !self.jobs.contains_key(&id) || self.retry_refused(id).is_some() {
             return;
         }
@@ -201,6 +207,11 @@ impl Engine {
         }
         if deferral.retried_by.len() > RETRIED_BY_MAX {
             deferral.retried_by.remove(0);
+        }
+        deferral.retry_callers.retain(|earlier| *earlier != caller);
+        deferral.retry_callers.push(caller);
+        if deferral.retry_callers.len() > RETRIED_BY_MAX {
+            deferral.retry_callers.remove(0);
         }
         self.look_at_deferred(id, now);
     }

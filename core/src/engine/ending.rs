@@ -92,6 +92,8 @@ impl Job {
             user: &submission.user,
             reason: &submission.reason,
             dry_run: submission.dry_run,
+            caller: submission.context.caller.as_deref(),
+            project: submission.context.project.as_ref().map(|it| it.name.as_str()),
         }
     }
 }

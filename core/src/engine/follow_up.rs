@@ -32,6 +32,9 @@ impl FollowUps {
             }
             let (id, uuid, mut context) = draw();
             (context.awaits_admission, context.copy_bandwidth) = (true, parent.context.copy_bandwidth);
+            (context.caller, context.is_confined) =
+                (parent.context.caller.clone(), parent.context.is_confined);
+            context.project = parent.context.project.clone().filter(|_| context.is_confined);
             let earlier = previous_stage.clone().chain(after).filter_map(|index| submissions.get(index));
             let wanted =
                 |job: &Submission| Dependency { job: job.id, endings: BTreeSet::from([Ending::Success]) };

@@ -53,6 +53,7 @@ mod other_runs;
 mod outcome;
 mod placing;
 mod precedence;
+mod projects;
 mod queue;
 mod recover;
 mod redelivery;
@@ -151,7 +152,7 @@ pub enum Input {
     /// Time has passed: deferred jobs may be due, and waiting ones stalled. Sent about once a second.
     Tick,
     /// A user asks for a deferred job's scripts to run again now.
-    RetryJob { job: u64, user: String },
+    RetryJob { job: u64, caller: Box<crate::access::Caller> },
     /// A node's answer to [`Effect::Redeliver`] for this job.
     Redelivered(u64, NodeReport),
     /// The nodes' resources, as the master now knows them.
@@ -274,6 +275,8 @@ pub struct Changes {
     pub backlog: BTreeSet<BacklogPart>,
     /// The configuration changed by more than notes on what is still to be destroyed, which is tried again and again.
     pub is_news: bool,
+    /// The jobs that have just ended for those who wait for them.
+    pub ended: Vec<u64>,
 }
 
 /// The result of handling an input.
@@ -460,7 +463,7 @@ impl Engine {
                 self.tick(now);
                 self.mark_stalled(now);
             }
-            Input::RetryJob { job, user } => self.retry_job(job, user, now),
+            Input::RetryJob { job, caller } => self.retry_job(job, *caller, now),
             Input::Redelivered(job, report) => self.redelivered(job, &report, now),
             Input::Guards(node, reports) => self.guards_reported(node, &reports),
             Input::ReplicasLost(losses) => self.replicas_lost(losses),

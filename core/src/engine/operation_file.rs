@@ -37,6 +37,8 @@ struct JobPart<'a> {
     id: u64,
     uuid: Uuid,
     user: &'a str,
+    caller: Option<&'a crate::access::Caller>,
+    project: Option<&'a str>,
     reason: &'a str,
     dry_run: bool,
     submitted: String,
@@ -49,6 +51,7 @@ struct DeferralPart<'a> {
     since: String,
     deadline: String,
     retried_by: &'a [String],
+    retry_callers: &'a [crate::access::Caller],
 }
 
 /// Returns the UUID of the object that an operation names, if that exists.
@@ -72,6 +75,8 @@ pub(super) fn operation_file(job: &Job, cluster: Option<&Cluster>, plan: Option<
             id: submission.id,
             uuid: submission.uuid,
             user: &submission.user,
+            caller: job.facts().caller,
+            project: job.facts().project,
             reason: &submission.reason,
             dry_run: submission.dry_run,
             submitted: timestamp(submission.context.now_ms),
@@ -87,6 +92,7 @@ pub(super) fn operation_file(job: &Job, cluster: Option<&Cluster>, plan: Option<
             since: timestamp(deferral.since_ms),
             deadline: timestamp(deferral.deadline_ms),
             retried_by: &deferral.retried_by,
+            retry_callers: &deferral.retry_callers,
         }),
     };
     serde_json::to_string(&file).expect("its maps have keys that are text") + "\n"

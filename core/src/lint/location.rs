@@ -57,7 +57,7 @@ impl<'a> Location<'a> {
             RunFor::Operation(..) => false,
             RunFor::Point(point) => match point.kind {
                 PointKind::Global | PointKind::Event | PointKind::Place => true,
-                PointKind::Sync | PointKind::Roll => false,
+                PointKind::Sync | PointKind::Roll | PointKind::Console => false,
             },
         }
     }
@@ -68,6 +68,7 @@ impl<'a> Location<'a> {
             RunFor::Operation(_, HookPhase::Pre) => "which denies the operation",
             RunFor::Point(point) => match (point.kind, point.phase) {
                 (PointKind::Global, HookPhase::Pre) => "which denies every operation",
+                (PointKind::Console, _) => "which denies every console, screen and log",
                 (PointKind::Roll, _) => "which stops gnt-cluster roll",
                 (PointKind::Place, _) => "which denies every operation that places an instance",
                 (PointKind::Sync, _) => "which rejects every later hook set",
@@ -86,6 +87,7 @@ impl<'a> Location<'a> {
             RunFor::Point(PointHooks { kind: PointKind::Global, phase: HookPhase::Pre, .. }) => {
                 "controls which operations are allowed"
             }
+            RunFor::Point(PointHooks { kind: PointKind::Console, .. }) => "controls who may open consoles",
             RunFor::Point(PointHooks { kind: PointKind::Roll, .. }) => "controls what gnt-cluster roll runs",
             RunFor::Point(PointHooks { kind: PointKind::Place, .. }) => "controls where instances are placed",
             RunFor::Point(PointHooks { kind: PointKind::Sync, .. }) => "controls which hooks are used",

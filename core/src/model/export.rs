@@ -53,6 +53,9 @@ pub struct Export {
     /// `None` for a plain export, which the next plain one replaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<Generation>,
+    /// `None` if it is from before 0.3.0 or was found on a node. It is then in its owner's project, while that exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<Uuid>,
 }
 
 impl Export {

@@ -40,7 +40,12 @@ impl Cluster {
         let is_routed_by_hooks =
             mode(&[&self.defaults.nic, &own]) == NicMode::Routed && nic.slot.port().is_none();
         let is_unused = !mode(&[&self.defaults.nic]).has_tap() && instance.cloud_init.is_none();
-        (layer, if is_unused || is_routed_by_hooks { Overrides::default() } else { own })
+        if !is_unused && !is_routed_by_hooks {
+            return (layer, own);
+        }
+        // Otherwise a network would be a team's way to an unrestricted NIC in user mode.
+        let restrict = (instance.project != crate::access::DEFAULT_PROJECT).then_some(("restrict", "true"));
+        (layer, Overrides::from_pairs(restrict).expect("it is a valid value"))
     }
 }
 
@@ -115,6 +120,8 @@ impl GuestSpec {
             machine: None,
             layout: None,
         };
+        // It does not concern the guest, and nodes of earlier releases would refuse it.
+        spec.be.protected = false;
         spec.vm_generation_id = spec.hv.vmgenid.then(|| vm_generation_id(instance));
         if !cluster.allowed.directories.is_empty() && !spec.paths().is_empty() {
             spec.path_roots = cluster.allowed.directories.iter().cloned().collect();

@@ -210,6 +210,8 @@ pub struct Instance {
     /// From the oldest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub snapshots: Vec<Arc<Snapshot>>,
+    #[serde(default, skip_serializing_if = "Uuid::is_nil")]
+    pub project: Uuid,
 }
 
 impl Instance {

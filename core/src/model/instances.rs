@@ -4,9 +4,10 @@
 use std::{net::IpAddr, ops::Deref};
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::{Instance, Nic};
-use crate::{devices::Mac, names::InstanceName, shared_map::SharedMap};
+use crate::{access::DEFAULT_PROJECT, devices::Mac, names::InstanceName, shared_map::SharedMap};
 
 type ByName = SharedMap<InstanceName, Instance>;
 
@@ -17,9 +18,26 @@ pub struct Instances {
     by_name: ByName,
     by_mac: SharedMap<Mac, InstanceName>,
     by_ip: SharedMap<IpAddr, InstanceName>,
+    /// Without the default project, so that a cluster with no other pays nothing.
+    by_project: SharedMap<Uuid, SharedMap<InstanceName, ()>>,
 }
 
 impl Instances {
+    pub fn in_project(&self, project: Uuid) -> impl Iterator<Item = &Instance> {
+        let indexed =
+            self.by_project.get(&project).into_iter().flatten().map(|(name, ())| &self.by_name[name]);
+        let scanned = (project == DEFAULT_PROJECT).then(|| self.by_name.values()).into_iter().flatten();
+        indexed.chain(scanned.filter(|instance| instance.project == DEFAULT_PROJECT))
+    }
+
+    fn index_project(&mut self, name: &InstanceName, project: Uuid) {
+        if let Some(names) = self.by_project.get_mut(&project) {
+            names.insert(name.clone(), ());
+        } else if project != DEFAULT_PROJECT {
+            self.by_project.insert(project, [(name.clone(), ())].into());
+        }
+    }
+
     pub fn with_mac(&self, mac: Mac) -> Option<&Instance> {
         self.by_name.get(self.by_mac.get(&mac)?)
     }
@@ -34,7 +52,7 @@ impl Instances {
         self.by_name.get(self.by_ip.get(&ip).or_else(|| self.by_ip.get(&mapped))?)
     }
 
-    /// To change anything but its addresses: an instance that has others is inserted anew.
+    /// To change anything but its addresses and its project: an instance that has others is inserted anew.
     pub fn get_mut(&mut self, name: &InstanceName) -> Option<&mut Instance> {
         self.by_name.get_mut(name)
     }
@@ -52,11 +70,18 @@ impl Instances {
                 self.by_ip.insert(ip, name.clone());
             }
         }
+        self.index_project(&name, instance.project);
         self.by_name.insert(name, instance);
     }
 
     pub fn remove(&mut self, name: &InstanceName) -> Option<Instance> {
         let instance = self.by_name.remove(name)?;
+        if let Some(names) = self.by_project.get_mut(&instance.project) {
+            names.remove(name);
+            if names.is_empty() {
+                self.by_project.remove(&instance.project);
+            }
+        }
         for nic in &instance.nics {
             self.by_mac.remove(&nic.mac);
             if let Some(ip) = nic.ip {
@@ -85,7 +110,9 @@ impl From<ByName> for Instances {
     fn from(by_name: ByName) -> Self {
         let by_mac = index(&by_name, |nic| Some(nic.mac));
         let by_ip = index(&by_name, |nic| nic.ip);
-        Instances { by_name, by_mac, by_ip }
+        let mut all = Instances { by_name: by_name.clone(), by_mac, by_ip, by_project: SharedMap::default() };
+        by_name.iter().for_each(|(name, instance)| all.index_project(name, instance.project));
+        all
     }
 }
 

@@ -5,11 +5,13 @@ mod backups;
 mod clones;
 mod guest_setup;
 mod storage;
+mod teams;
 
 pub use self::backups::{schedule_name, with_backups, with_snapshot};
 pub use self::clones::clones;
 pub use self::guest_setup::{SECRET, cloud_init, image, private_params, with_image};
 pub use self::storage::{ceph_on_offline_node, in_pool, pool, with_pools};
+pub use self::teams::{BLUE, label, with_team};
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -197,6 +199,7 @@ fn instance(
         os_is_image: false,
         disks_active: false,
         snapshots: Vec::new(),
+        project: Default::default(),
     }
 }
 
@@ -276,6 +279,7 @@ pub(crate) fn export(instance: &str, node: &str) -> Export {
         tags: Tags::default(),
         cloud_init: Default::default(),
         os_is_image: false,
+        project: None,
     }
 }
 
@@ -312,6 +316,7 @@ pub fn new_cluster() -> Cluster {
         backup_schedules: Default::default(),
         transition: None,
         unconfirmed: Default::default(),
+        access: Default::default(),
     }
 }
 
@@ -342,6 +347,7 @@ pub fn cluster() -> Cluster {
         is_gateway: false,
         fingerprint: format!("{:064x}", 400),
         created_ms: 1_700_000_000_000,
+        project: None,
     };
     cluster.clients.insert(client.name.clone(), client);
     cluster
@@ -537,7 +543,14 @@ pub(crate) fn prepared<O: super::Operation>(
 ) -> super::Prepared {
     use crate::calls::{Call, NodeCall};
 
-    let job = super::JobFacts { id: 17, user: "root", reason: "because", dry_run: false };
+    let job = super::JobFacts {
+        id: 17,
+        user: "root",
+        reason: "because",
+        dry_run: false,
+        caller: None,
+        project: None,
+    };
     let given = super::CheckInput { cluster, context, local, undone: &[], hosts: None };
     let mut prepared = super::prepare::prepare(op, given, &job).expect("the example is good");
     prepared

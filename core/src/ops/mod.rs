@@ -13,6 +13,7 @@
 //!    redaction and examples. Override `placement` if it puts more on a node, `inquiry`, `os_use` or `adopted`
 //!    if it needs more from nodes than its plan shows, and `properties` if any of [`Properties`] applies.
 //!    Admission, the guards and the engine follow from these: add nothing to the master.
+//!    A project's operators may submit it only if its row has [`Submitter::Team`].
 //! 2. Add the `mod` line to `core/src/ops/<noun>/mod.rs`.
 //! 3. List it in `operations!` below. The property tests (laws) then run on its examples.
 //! 4. List its fields in the table in `proto/src/convert/operation.rs` (compiler).
@@ -28,12 +29,13 @@
 //! operation introduces a hook variable, also describe the variable in `core/src/reference/v2.rs` and pass it to a real
 //! script in `tests/it/hooks_two_way.rs`. A test enforces each.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
+    access::{Caller, ProjectRef},
     calls::Call,
     devices::Mac,
     facts::NodeFacts,
@@ -46,11 +48,14 @@ use crate::{
     storage::VolumeId,
 };
 
+mod access;
 mod addresses;
+mod authorize;
 mod backup;
 mod certificate;
 mod cluster;
 mod condition;
+mod confinement;
 mod disk;
 pub mod examples;
 mod full_names;
@@ -70,7 +75,9 @@ mod placing;
 mod plan;
 mod plan_parts;
 mod prepare;
+mod project_rules;
 mod properties;
+mod protection;
 mod schedule;
 mod snapshot;
 mod storage;
@@ -90,9 +97,10 @@ pub use crate::{
 pub use condition::Condition;
 pub use full_names::KnownName;
 pub use hooks::points::{
-    ADDRESS_GIVEN_UP, ADDRESS_TAKEN, ADDRESS_VARIABLES, AFTER_VARIABLES, AddressPoint, EVENT_POINTS,
-    EventPoint, GLOBAL_PREFIX, PLACE_CANDIDATES, PLACE_VARIABLES, PlaceSubject, SYNC_PREFIX, SYNC_VARIABLES,
-    address_env, address_points, event_env, job_env, place_env, point_directories, roll_env, sync_env,
+    ADDRESS_GIVEN_UP, ADDRESS_TAKEN, ADDRESS_VARIABLES, AFTER_VARIABLES, AddressPoint, CONSOLE_PREFIX,
+    CONSOLE_VARIABLES, EVENT_POINTS, EventPoint, GLOBAL_PREFIX, PLACE_CANDIDATES, PLACE_VARIABLES,
+    PlaceSubject, SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, console_env, event_env, job_env,
+    place_env, point_directories, roll_env, sync_env,
 };
 pub use hooks::{HookObject, HookRow, Hooks};
 pub use mirror::replica_check::{ReplicaCheck, ReplicaSource};
@@ -127,7 +135,11 @@ impl ObjectKind {
 /// The privilege required to submit an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Submitter {
-    /// Operators and admins.
+    /// Also the operators of the instance's project, who may set only these fields.
+    Team(&'static [&'static str]),
+    /// Admins, and the logged-in user whom it concerns.
+    Owner,
+    /// The cluster's operators and admins.
     Operator,
     Admin,
     /// The local socket's admins: it needs the host itself.
@@ -279,6 +291,15 @@ pub struct SubmitContext {
     /// The job's own limit for its copies, in MiB/s. The cluster's applies if it is lower.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_bandwidth: Option<std::num::NonZeroU32>,
+    /// `None` in jobs from before 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub caller: Option<Arc<Caller>>,
+    /// The project of its instance, whose members see the job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<ProjectRef>,
+    /// Whether the caller is an operator of that project only.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_confined: bool,
     /// Filled in by the engine for each check, and not stored.
     #[serde(skip)]
     pub pending_addresses: PendingAddresses,
@@ -558,8 +579,21 @@ operations! {
     cluster::balance::ClusterBalance,
     node::failover::NodeFailover,
     instance::rebuild::InstanceRebuild,
+    access::project_add::ProjectAdd,
+    access::project_modify::ProjectModify,
+    access::project_remove::ProjectRemove,
+    access::grant_add::GrantAdd,
+    access::grant_remove::GrantRemove,
+    access::user_add::UserAdd,
+    access::user_modify::UserModify,
+    access::user_remove::UserRemove,
+    access::token_add::TokenAdd,
+    access::token_remove::TokenRemove,
+    access::oidc_set::OidcSet,
 }
 
+pub use access::project_settings::ProjectSettings;
+pub use authorize::Authorized;
 pub use backup::export::ExportContext;
 pub use cluster::balance::BalanceStep;
 pub use cluster::defaults::DefaultsChange;

@@ -24,6 +24,10 @@ pub struct JobFacts<'a> {
     pub reason: &'a str,
     /// `GANETI_DRY_RUN`.
     pub dry_run: bool,
+    /// `GANETI_CALLER_*`.
+    pub caller: Option<&'a crate::access::Caller>,
+    /// `GANETI_PROJECT`.
+    pub project: Option<&'a str>,
 }
 
 /// The configuration that an operation is checked against: that of the cluster, or the one that an init would make.
@@ -52,7 +56,7 @@ pub(super) fn prepare<O: Operation>(
 ) -> Result<Prepared, Refusal> {
     let checked = op.check(given)?;
     let mut prepared = prepare_checked(op, given, &checked, job);
-    complete_plan(given.cluster, &O::ROW, &op.target(), &mut prepared.plan)?;
+    complete_plan(given, &O::ROW, &op.target(), &mut prepared.plan)?;
     // As post scripts get them: all together.
     prepared.env.clone().with(prepared.env_post.clone()).validate()?;
     Ok(prepared)
@@ -62,21 +66,22 @@ impl Op {
     /// Checks and plans it, and returns the instance that it would commit.
     pub fn claim(&self, given: CheckInput<'_>) -> Result<Option<Instance>, Refusal> {
         let plan = self.own_plan(given)?;
-        check_plan(given.cluster, self.row(), &self.target(), &plan)?;
+        check_plan(given, self.row(), &self.target(), &plan)?;
         Ok(plan.claim().cloned())
     }
 
     /// Returns the steps and edits that its job would have.
     pub(super) fn plan(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         let mut plan = self.own_plan(given)?;
-        complete_plan(given.cluster, self.row(), &self.target(), &mut plan)?;
+        complete_plan(given, self.row(), &self.target(), &mut plan)?;
         Ok(plan)
     }
 }
 
 /// Checks a plan, and adds the steps that protect its instance's data.
-fn complete_plan(cluster: &Cluster, row: &Row, target: &str, plan: &mut Plan) -> Result<(), Refusal> {
-    check_plan(cluster, row, target, plan)?;
+fn complete_plan(given: CheckInput<'_>, row: &Row, target: &str, plan: &mut Plan) -> Result<(), Refusal> {
+    check_plan(given, row, target, plan)?;
+    let cluster = given.cluster;
     if let Some(before) = target_instance(cluster, row, target) {
         super::survivors::add_checks(plan, cluster, before)?;
         super::unconfirmed::check(plan, cluster, before)?;
@@ -90,11 +95,14 @@ pub(super) fn target_instance<'a>(cluster: &'a Cluster, row: &Row, target: &str)
 
 /// Applies the rules that hold for every operation: an instance stays within the reach of its pools, and no node works on
 /// disks that are in use on the host.
-pub(super) fn check_plan(cluster: &Cluster, row: &Row, target: &str, plan: &Plan) -> Result<(), Refusal> {
+pub(super) fn check_plan(given: CheckInput<'_>, row: &Row, target: &str, plan: &Plan) -> Result<(), Refusal> {
     if row.object != ObjectKind::Instance {
         return Ok(());
     }
+    let cluster = given.cluster;
     let before = target_instance(cluster, row, target);
+    super::protection::check(cluster, row, before, plan)?;
+    plan.claim().map_or(Ok(()), |after| super::project_rules::check(given, before, after))?;
     super::ganeti::guards::check(cluster, row, before, plan)?;
     let allowed = [
         DisksActivate::ROW,

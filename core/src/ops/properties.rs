@@ -29,6 +29,8 @@ pub struct Properties {
     pub probes_new_pool: bool,
     /// The results of its post scripts are part of its own (hook rule R7).
     pub post_hooks_decide: bool,
+    /// It adds a credential or a grant that releases before 0.3.0 do not enforce.
+    pub confines: bool,
 }
 
 /// How `global-pre.d` applies to an operation. `docs/hooks/writing.md` lists the exceptions.

@@ -14,12 +14,12 @@ params! {
     complete: |be| be.minmem = Some(be.minmem.map_or(be.maxmem, |minmem| minmem.min(be.maxmem)));
 
     /// Memory of the guest.
-    maxmem: Memory = "128", AtStart;
+    maxmem: Memory = "128", AtStart, for_teams;
     /// Least memory that the guest needs; it defaults to `maxmem` and never exceeds it. Only recorded: guests have no
     /// balloon device.
-    minmem: Option<Memory> = "", Immediately;
+    minmem: Option<Memory> = "", Immediately, for_teams;
     /// Number of vCPUs.
-    vcpus: Count<1, VCPUS_MAX> = "1", AtStart;
+    vcpus: Count<1, VCPUS_MAX> = "1", AtStart, for_teams;
     /// Turns each migration into a failover.
     always_failover: bool = "False", AtMigration;
     /// Keeps memory free for the instance in case its node fails (N+1), and lets `gnt-cluster balance` move it.
@@ -28,13 +28,16 @@ params! {
     spindle_use: Count<0, 1024> = "1", Immediately;
     /// `restart` starts the guest again after a crash or a reboot of its host. `gnt-cluster init` makes that the cluster's
     /// default. `recover` also starts it on another node if its host dies. Ganeti does not have this parameter.
-    on_failure: OnFailure = "none", Immediately;
+    on_failure: OnFailure = "none", Immediately, for_teams;
     /// Order of automatic restarts on a node, highest first. Ganeti does not have this parameter.
     start_priority: Count<0, 100> = "50", Immediately;
     /// A filter that the instance's nodes must pass, such as `ssd in tags`. Ganeti does not have this parameter.
     required_nodes: Option<NodeFilter> = "", Immediately;
     /// A filter for the nodes that placement prefers as its primary. Ganeti does not have this parameter.
     preferred_nodes: Option<NodeFilter> = "", Immediately;
+    /// Refuses removal, reinstallation, rollback, and the removal or recreation of a disk. Ganeti does not have this
+    /// parameter.
+    protected: bool = "False", Immediately, for_teams;
 }
 
 impl BeParams {

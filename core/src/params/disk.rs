@@ -12,7 +12,7 @@ params! {
     DiskParams, kind: "disk", others: OTHERS, aliases: &[], complete: |_| ();
 
     /// Access mode. Read-only disks are not supported.
-    mode: AccessMode = "rw", AtStart;
+    mode: AccessMode = "rw", AtStart, for_teams;
 }
 
 const fn refused(name: &'static str, why: &'static str) -> ParamDef {

@@ -27,23 +27,23 @@ params! {
     /// CPU model, optionally with flags. `auto` is `host` with KVM and `qemu64` with TCG; `host` with TCG is `max`.
     cpu_type: CpuType = "auto", AtStart;
     /// Number of CPU sockets; 0 lets QEMU derive it.
-    cpu_sockets: Count<0, VCPUS_MAX> = "0", AtStart;
+    cpu_sockets: Count<0, VCPUS_MAX> = "0", AtStart, for_teams;
     /// Cores per socket; 0 lets QEMU derive it.
-    cpu_cores: Count<0, VCPUS_MAX> = "0", AtStart;
+    cpu_cores: Count<0, VCPUS_MAX> = "0", AtStart, for_teams;
     /// Threads per core; 0 lets QEMU derive it.
-    cpu_threads: Count<0, VCPUS_MAX> = "0", AtStart;
+    cpu_threads: Count<0, VCPUS_MAX> = "0", AtStart, for_teams;
     /// Firmware: SeaBIOS, or OVMF without Secure Boot. Ganeti does not have this parameter.
-    firmware: Firmware = "bios", AtStart;
+    firmware: Firmware = "bios", AtStart, for_teams;
     /// Kernel on the node to boot. It takes precedence over `boot_order` and over the kernel of the OS definition.
     kernel_path: Option<HostPath> = "", AtStart;
     /// Initial RAM disk on the node, for `kernel_path`.
     initrd_path: Option<HostPath> = "", AtStart;
     /// Root device, passed to `kernel_path` as `root=`.
-    root_path: Line = "/dev/vda1", AtStart;
+    root_path: Line = "/dev/vda1", AtStart, for_teams;
     /// Further kernel arguments. Any other value than the default is also appended to those of an OS definition's kernel.
-    kernel_args: Line = "ro", AtStart;
+    kernel_args: Line = "ro", AtStart, for_teams;
     /// Device to boot from. `cdrom` and `network` also bypass the kernel of the OS definition.
-    boot_order: BootOrder = "disk", AtStart;
+    boot_order: BootOrder = "disk", AtStart, for_teams;
     /// ISO image on the node for the first CD-ROM drive.
     cdrom_image_path: Option<HostPath> = "", AtStart;
     /// ISO image on the node for the second CD-ROM drive, which is not booted from.
@@ -53,19 +53,19 @@ params! {
     /// Display adapter; empty for `std`. With `none`, the guest has no screen.
     vga: Option<Vga> = "", AtStart;
     /// Keyboard layout of VNC clients that do not send raw key codes; empty for `en-us`.
-    keymap: Option<Keymap> = "", AtStart;
+    keymap: Option<Keymap> = "", AtStart, for_teams;
     /// USB pointing device; empty for a tablet if `vnc_bind_address` or `cdrom_image_path` is set, else none.
-    usb_mouse: Option<UsbMouse> = "", AtStart;
+    usb_mouse: Option<UsbMouse> = "", AtStart, for_teams;
     /// Address or interface of the node at which a VNC port is open. `gnt-instance console --vnc` does not need one.
     vnc_bind_address: Option<VncBind> = "", AtStart;
     /// File on the node with the password for `vnc_bind_address`. VNC uses only its first eight bytes.
     vnc_password_file: Option<HostPath> = "", AtStart;
     /// Gives the guest a virtio port for the QEMU guest agent.
-    use_guest_agent: bool = "True", AtStart;
+    use_guest_agent: bool = "True", AtStart, for_teams;
     /// Gives the guest a serial port, which `gnt-instance console` needs.
-    serial_console: bool = "True", AtStart;
+    serial_console: bool = "True", AtStart, for_teams;
     /// Baud rate, passed to `kernel_path` as `console=ttyS0,SPEED`.
-    serial_speed: Count<75, 460_800> = "38400", AtStart;
+    serial_speed: Count<75, 460_800> = "38400", AtStart, for_teams;
     /// Device model of all disks.
     disk_type: DiskType = "paravirtual", AtStart;
     /// SCSI controller for `disk_type=scsi-hd`.
@@ -86,11 +86,11 @@ params! {
     /// Queue pairs of each bridged or routed paravirtual NIC.
     virtio_net_queues: Count<1, 16> = "1", AtStart;
     /// Starts the real-time clock at the node's local time instead of UTC, as Windows expects.
-    use_localtime: bool = "False", AtStart;
+    use_localtime: bool = "False", AtStart, for_teams;
     /// Gives the guest a VM generation ID, by which Windows notices a rollback or a restore. Ganeti does not have this parameter.
-    vmgenid: bool = "False", AtStart;
+    vmgenid: bool = "False", AtStart, for_teams;
     /// Effect of a reboot from within the guest. `exit` leaves it shut down.
-    reboot_behavior: RebootBehavior = "reboot", AtStart;
+    reboot_behavior: RebootBehavior = "reboot", AtStart, for_teams;
     /// Bandwidth limit of a live migration in MiB/s; 0 for none.
     migration_bandwidth: Count<0, 1_000_000> = "0", AtMigration, cluster_only;
     /// Longest pause at the end of a live migration in milliseconds; 0 for QEMU's default of 300.

@@ -23,13 +23,13 @@ params! {
     NicParams, kind: "NIC", others: &[], aliases: &[], complete: |_| ();
 
     /// Connection: a port of a bridge, a host route to the NIC's IP address, QEMU's user-mode NAT, or no device at all.
-    mode: NicMode = "user", AtStart;
+    mode: NicMode = "user", AtStart, for_teams;
     /// Bridge of a bridged NIC, or routing table of a routed one. Setting it turns `user` and `none` into `bridged`.
     link: Option<Link> = "", AtStart;
     /// VLANs of a bridged NIC: `100` is untagged, `:10:20` is tagged, and `100:10:20` is both.
     vlan: Option<Vlan> = "", AtStart;
     /// Isolates a `user` NIC: the guest reaches neither its node nor any other host.
-    restrict: bool = "False", AtStart;
+    restrict: bool = "False", AtStart, for_teams;
     /// Port on the node's address 127.0.0.1 that is forwarded to port 22 of a `user` NIC.
     ssh_port: Option<Count<1024, 65_535>> = "", AtStart;
 }

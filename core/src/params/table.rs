@@ -37,6 +37,8 @@ pub struct ParamDef {
     pub support: Support,
     /// Whether only the cluster can set it.
     pub is_cluster_only: bool,
+    /// Whether a caller that is confined to a project may set it.
+    pub is_for_teams: bool,
     accepted: fn() -> String,
     canonical: fn(&str) -> Option<String>,
 }
@@ -55,6 +57,7 @@ impl ParamDef {
             kind: T::KIND,
             support,
             is_cluster_only: false,
+            is_for_teams: false,
             accepted: T::accepted,
             canonical: |text| T::parse(text).map(|value| value.show()),
         }
@@ -62,6 +65,10 @@ impl ParamDef {
 
     pub(super) const fn cluster_only(self) -> Self {
         ParamDef { is_cluster_only: true, ..self }
+    }
+
+    pub(super) const fn for_teams(self) -> Self {
+        ParamDef { is_for_teams: true, ..self }
     }
 
     /// Describes the accepted values.
@@ -168,7 +175,7 @@ fn unknown<T: Params>(name: &str) -> ParamError {
 }
 
 /// Declares a table of parameters and the struct of their values. A row is `name: Type = "default", Applies`, optionally
-/// followed by `, cluster_only`.
+/// followed by `, cluster_only` or `, for_teams`.
 macro_rules! params {
     (
         $(#[$doc:meta])*

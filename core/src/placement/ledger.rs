@@ -51,6 +51,7 @@ impl Ledger {
             ConfigPart::Export(_)
             | ConfigPart::Image(_)
             | ConfigPart::Client(_)
+            | ConfigPart::Access(_)
             | ConfigPart::Cleanup(_)
             | ConfigPart::Network(_) => {}
             ConfigPart::Instance(_)

@@ -3,10 +3,12 @@
 
 use super::{COMMON, Presence, Reference};
 use crate::{
+    access::Caller,
     hooks::{Env, HookPhase, HooksVersion, PLACE_DIRECTORY, ROLL_DIRECTORY},
     ops::{
-        ADDRESS_VARIABLES, AFTER_VARIABLES, EVENT_POINTS, GLOBAL_PREFIX, PLACE_VARIABLES, SYNC_PREFIX,
-        SYNC_VARIABLES, address_env, address_points, event_env, examples, sync_env,
+        ADDRESS_VARIABLES, AFTER_VARIABLES, CONSOLE_PREFIX, CONSOLE_VARIABLES, EVENT_POINTS, GLOBAL_PREFIX,
+        PLACE_VARIABLES, SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, console_env, event_env,
+        examples, sync_env,
     },
 };
 
@@ -22,6 +24,8 @@ pub enum PointKind {
     Place,
     /// A step of `gnt-cluster roll`.
     Roll,
+    /// Access to a console, screen or log.
+    Console,
 }
 
 /// A variable of a hook point: name without prefix, presence, meaning.
@@ -105,6 +109,21 @@ fn roll() -> PointHooks {
     }
 }
 
+fn console() -> PointHooks {
+    let cluster = examples::cluster();
+    let instance = cluster.instances.values().next().expect("the example has instances");
+    let common = common_of(console_env(&cluster, instance, &Caller::example(), "console"));
+    let when = "before an instance's console, screen or log is opened, on the master and the primary node; an error denies \
+                access; there is no job: JOB_ID is 0 and OP_ID is OP_INSTANCE_CONSOLE";
+    PointHooks {
+        directory: HookPhase::Pre.directory(CONSOLE_PREFIX),
+        phase: HookPhase::Pre,
+        kind: PointKind::Console,
+        when: when.to_owned(),
+        variables: CONSOLE_VARIABLES.iter().map(always).chain(common).collect(),
+    }
+}
+
 pub fn points(version: HooksVersion) -> Vec<PointHooks> {
     let cluster = examples::cluster();
     let events = EVENT_POINTS.iter().map(|point| PointHooks {
@@ -145,13 +164,13 @@ pub fn points(version: HooksVersion) -> Vec<PointHooks> {
          current set, and after an error on the master's node all nodes keep theirs; there is no job: JOB_ID \
          is 0 and OP_ID is OP_HOOKS_SYNC"
             .to_owned(),
-        variables: SYNC_VARIABLES.iter().map(always).chain(common_of(sync_env(&cluster, "root"))).collect(),
+        variables: SYNC_VARIABLES.iter().map(always).chain(common_of(sync_env(&cluster, "root", &Caller::example()))).collect(),
     };
     [global(HookPhase::Pre), global(HookPhase::Post)]
         .into_iter()
         .chain(events)
         .chain(address)
-        .chain([sync, place(), roll()])
+        .chain([sync, place(), roll(), console()])
         .collect()
 }
 
@@ -204,6 +223,10 @@ mod tests {
             ("hooks-sync-pre.d", "HOOK_SET_OLD", Some(Presence::Always)),
             ("hooks-sync-pre.d", "JOB_USER", Some(Presence::Always)),
             ("hooks-sync-pre.d", "INSTANCE_NAME", None),
+            ("hooks-sync-pre.d", "CALLER_KIND", Some(Presence::Always)),
+            ("instance-console-pre.d", "CONSOLE_KIND", Some(Presence::Always)),
+            ("instance-console-pre.d", "PROJECT", Some(Presence::Always)),
+            ("instance-console-pre.d", "OPERATION_PATH", None),
         ] {
             assert_eq!(of(directory, name), right, "{name} in {directory}");
         }

@@ -221,6 +221,7 @@ impl Manifest {
                 was_frozen: false,
                 hardware: self.hardware.unwrap_or_default(),
             }),
+            project: None,
         })
     }
 }

@@ -20,6 +20,7 @@ pub enum ExportChange {
         to: Uuid,
     },
     Missing(bool),
+    Project(Uuid),
 }
 
 impl Export {
@@ -32,6 +33,7 @@ impl Export {
         match change {
             ExportChange::Owner { from, to } if self.owner == from => self.owner = Some(to),
             ExportChange::Owner { .. } => {}
+            ExportChange::Project(project) => self.project = Some(project),
             ExportChange::Missing(is_missing) => self.is_missing = is_missing,
         }
     }

@@ -163,7 +163,14 @@ impl Operation for BackupExport {
         title: "export of",
         action: "export",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&[
+            "instance",
+            "node",
+            "no_shutdown",
+            "shutdown_timeout_s",
+            "incremental",
+            "keep",
+        ]),
         command: "gnt-backup export",
         hooks1: Some(HookRow::both("instance-export", "OP_BACKUP_EXPORT", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both(
@@ -235,6 +242,7 @@ impl Operation for BackupExport {
             tags: instance.tags.clone(),
             os_is_image: instance.os_is_image,
             cloud_init: instance.cloud_init.clone(),
+            project: Some(instance.project),
         };
         Ok(Checked { instance: instance.clone(), export, older })
     }

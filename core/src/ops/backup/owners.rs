@@ -44,7 +44,7 @@ pub(crate) fn plan_restore(mut plan: Plan, cluster: &Cluster, source: &Export, r
         let (what, owner) = (source.describe(), describe(cluster, source));
         plan.warnings.push(format!("{what} is a backup of {owner}, not of the present {}", source.instance));
     }
-    if cluster.owner_of(source).is_some() {
+    if cluster.owner_of(source).is_some() || source.project.is_some_and(|it| it != restored.project) {
         return plan;
     }
     let passes =

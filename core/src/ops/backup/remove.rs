@@ -133,7 +133,7 @@ impl Operation for BackupRemove {
         title: "removal of the export of",
         action: "remove the export of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "node", "generation", "all", "uuid"]),
         command: "gnt-backup remove",
         // As in Ganeti.
         hooks1: None,

@@ -29,7 +29,7 @@ impl Operation for BackupVerify {
         title: "verification of the backups of",
         action: "verify the backups of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "node", "generation"]),
         command: "gnt-backup verify",
         hooks1: None,
         hooks2: None,

@@ -9,7 +9,10 @@ use crate::{
     locks::{LockName, Locks},
     model::{Client, Cluster},
     names::ClientName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, plan_parts},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, access, examples,
+        plan_parts,
+    },
 };
 
 /// The operation that signs a client's certificate request.
@@ -21,6 +24,9 @@ pub struct ClientCertificateSign {
     pub is_gateway: bool,
     /// PKCS#10, DER, hexadecimal.
     pub csr_hex: String,
+    /// The project in which it has its role; `None` for the whole cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<crate::names::ProjectName>,
 }
 
 impl Operation for ClientCertificateSign {
@@ -44,7 +50,12 @@ impl Operation for ClientCertificateSign {
     fn redact(&mut self) {}
 
     fn locks(&self) -> Locks {
-        Locks::within_cluster().exclusive(LockName::Client(&self.name))
+        let locks = Locks::within_cluster().exclusive(LockName::Client(&self.name));
+        self.project.iter().map(LockName::Project).fold(locks, Locks::shared)
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { confines: self.project.is_some(), ..Properties::default() }
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Client, Refusal> {
@@ -54,7 +65,13 @@ impl Operation for ClientCertificateSign {
                 self.name
             )));
         }
+        if self.is_gateway && self.project.is_some() {
+            return Err(Refusal(
+                "a gateway serves all projects: omit --project, and give its users grants".to_owned(),
+            ));
+        }
         Ok(Client {
+            project: access::scope(given.cluster, self.project.as_ref(), Some(self.role))?,
             name: self.name.clone(),
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
             role: self.role,
@@ -71,14 +88,24 @@ impl Operation for ClientCertificateSign {
             is_gateway: client.is_gateway,
             csr_hex: self.csr_hex.clone(),
         };
+        let mut plan = Plan::new();
+        if ["root", "muster-masterd"].contains(&self.name.as_str()) {
+            plan.warnings.push(format!("hooks that trust GANETI_JOB_USER={} will trust this certificate: let them check GANETI_CALLER_KIND", self.name));
+        }
         // A certificate whose fingerprint was not committed opens nothing.
-        Plan::new().harmless(Call::Master(sign)).edit(Edit::ClientPut { client: client.clone() })
+        plan.harmless(Call::Master(sign)).edit(Edit::ClientPut { client: client.clone() })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let name = ClientName::parse("backup").expect("a label");
         let role = ClientRole::Operator;
-        let op = ClientCertificateSign { name, role, is_gateway: false, csr_hex: "3000".to_owned() };
+        let op = ClientCertificateSign {
+            name,
+            role,
+            is_gateway: false,
+            csr_hex: "3000".to_owned(),
+            project: None,
+        };
         vec![(examples::cluster(), examples::context(), op)]
     }
 }

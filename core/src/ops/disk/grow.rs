@@ -51,7 +51,7 @@ impl Operation for DiskGrow {
         title: "growth of a disk of",
         action: "grow a disk of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "disk", "by_mib", "absolute"]),
         command: "gnt-instance grow-disk",
         hooks1: None,
         hooks2: Some(HookRow::both("disk-grow", "OP_INSTANCE_GROW_DISK", hooks::INSTANCE_NODES)),

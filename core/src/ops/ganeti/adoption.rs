@@ -46,6 +46,7 @@ pub(super) fn instance(
         generation: 0,
         recovered_ms: Vec::new(),
         snapshots: Vec::new(),
+        project: Default::default(),
     };
     let (inherited, os) = (cluster.os_params_of(&instance), &source.params.os);
     instance.params = InstanceParams {

@@ -29,7 +29,7 @@ pub(super) fn after<O: Operation>(cluster: &Cluster, op: &O) -> Result<Cluster, 
         hosts: None,
     };
     let (plan, mut slot) = (op.plan(given, &op.check(given)?), Some(cluster.clone()));
-    crate::ops::prepare::check_plan(cluster, &O::ROW, &op.target(), &plan)?;
+    crate::ops::prepare::check_plan(given, &O::ROW, &op.target(), &plan)?;
     plan.edits.into_iter().for_each(|edit| edit.apply(&mut slot));
     Ok(slot.expect("the cluster remains"))
 }

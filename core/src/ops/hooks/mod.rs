@@ -4,6 +4,7 @@
 //! the plan's edits (`GANETI_POST_NAME`). To add a kind of object, add a variant to [`HookObject`] and a file in this
 //! directory; the compiler reports what else is missing.
 
+mod caller;
 pub(super) mod directories;
 mod instance;
 mod network;

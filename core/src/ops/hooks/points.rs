@@ -1,7 +1,9 @@
 //! Hook points other than an operation's own directories: the global hooks of every operation, the hooks of a failed
 //! operation, and the hooks of events that are not operations, such as a host activating the master address.
 
+use super::caller;
 use crate::{
+    access::Caller,
     disk_template::DiskTemplate,
     hooks::{Env, HookPhase, HooksVersion, PLACE_PREFIX, ROLL_PREFIX},
     master_address::MasterAddress,
@@ -22,6 +24,18 @@ pub const SYNC_VARIABLES: [(&str, &str); 3] = [
     ("HOOK_SET_OLD", "the digest of the set in use on this node; empty if there is none"),
     ("HOOK_SET_NEW", "the digest of the new set"),
     ("HOOK_SET_PATH", "the directory that contains the new set on this node"),
+];
+
+/// The prefix of `instance-console-pre.d`, which may deny access to a console, screen or log.
+pub const CONSOLE_PREFIX: &str = "instance-console";
+/// Its variables beside the common ones: name without prefix, and meaning.
+pub const CONSOLE_VARIABLES: [(&str, &str); 6] = [
+    ("CONSOLE_KIND", "console (the serial console), screen or log"),
+    ("INSTANCE_NAME", "the instance"),
+    ("INSTANCE_OS_TYPE", "its OS"),
+    ("INSTANCE_PRIMARY", "its primary node"),
+    ("INSTANCE_SECONDARIES", "its secondary nodes, separated by spaces; may be empty"),
+    ("INSTANCE_TAGS", "its tags, separated by spaces"),
 ];
 
 /// The variable that names the file with the candidates of `instance-place.d`.
@@ -143,17 +157,15 @@ pub fn address_points(version: HooksVersion) -> impl Iterator<Item = (AddressPoi
     points.iter().flat_map(|point| [HookPhase::Pre, HookPhase::Post].map(|phase| (*point, phase)))
 }
 
-/// The directories of [`GLOBAL_PREFIX`], [`EVENT_POINTS`], [`address_points`], [`SYNC_PREFIX`], [`PLACE_PREFIX`] and
-/// [`ROLL_PREFIX`].
+/// The directories of [`GLOBAL_PREFIX`], [`EVENT_POINTS`], [`address_points`], [`SYNC_PREFIX`], [`PLACE_PREFIX`],
+/// [`ROLL_PREFIX`] and [`CONSOLE_PREFIX`].
 pub fn point_directories(version: HooksVersion) -> impl Iterator<Item = String> {
     let global = [HookPhase::Pre, HookPhase::Post].map(|phase| phase.directory(GLOBAL_PREFIX));
     let events = EVENT_POINTS.iter().map(|point| HookPhase::Post.directory(point.prefix));
     let address = address_points(version).map(|(point, phase)| phase.directory(point.prefix));
-    global
-        .into_iter()
-        .chain(events)
-        .chain(address)
-        .chain([SYNC_PREFIX, PLACE_PREFIX, ROLL_PREFIX].map(|it| HookPhase::Pre.directory(it)))
+    global.into_iter().chain(events).chain(address).chain(
+        [SYNC_PREFIX, PLACE_PREFIX, ROLL_PREFIX, CONSOLE_PREFIX].map(|it| HookPhase::Pre.directory(it)),
+    )
 }
 
 /// What every script sees, whatever it is run for.
@@ -183,6 +195,7 @@ pub(crate) fn operation_env(row: &Row, target: String, cluster: Option<&Cluster>
         .set("JOB_USER", job.user)
         .set("JOB_REASON", job.reason)
         .flag("DRY_RUN", job.dry_run)
+        .with(caller::env(job.caller, job.project))
 }
 
 /// What scripts see of a job that was not prepared: it was refused, or was over before it began.
@@ -265,7 +278,7 @@ pub fn address_env(
 const SYNC_OP_ID: &str = "OP_HOOKS_SYNC";
 
 /// What scripts of [`SYNC_PREFIX`] see, without what the node adds ([`SYNC_VARIABLES`] among it).
-pub fn sync_env(cluster: &Cluster, user: &str) -> Env {
+pub fn sync_env(cluster: &Cluster, user: &str, caller: &Caller) -> Env {
     cluster_env(Some(cluster), ObjectKind::Cluster, SYNC_PREFIX)
         .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Pre))
         .set("OP_ID", SYNC_OP_ID)
@@ -274,6 +287,29 @@ pub fn sync_env(cluster: &Cluster, user: &str) -> Env {
         .set("JOB_ID", "0")
         .set("JOB_USER", user)
         .set("JOB_REASON", "")
+        .with(caller::env(Some(caller), None))
+}
+
+/// Ganeti's code for opening a console, which is not an operation here.
+const CONSOLE_OP_ID: &str = "OP_INSTANCE_CONSOLE";
+
+/// Builds the environment of `instance-console-pre.d`, without what the node adds.
+pub fn console_env(cluster: &Cluster, instance: &Instance, caller: &Caller, kind: &str) -> Env {
+    cluster_env(Some(cluster), ObjectKind::Instance, CONSOLE_PREFIX)
+        .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Pre))
+        .set("OP_ID", CONSOLE_OP_ID)
+        .set("OP_CODE", CONSOLE_OP_ID)
+        .set("OP_TARGET", instance.name.as_str())
+        .set("JOB_ID", "0")
+        .set("JOB_USER", caller.job_user())
+        .set("JOB_REASON", "")
+        .set("CONSOLE_KIND", kind)
+        .set("INSTANCE_NAME", instance.name.as_str())
+        .set("INSTANCE_OS_TYPE", instance.os.as_str())
+        .set("INSTANCE_PRIMARY", instance.primary.as_str())
+        .list("INSTANCE_SECONDARIES", &instance.secondaries())
+        .list("INSTANCE_TAGS", &instance.tags.to_texts())
+        .with(caller::env(Some(caller), Some(cluster.project_name(instance.project))))
 }
 
 #[cfg(test)]
@@ -298,6 +334,7 @@ mod tests {
             "hooks-sync-pre.d",
             "instance-place.d",
             "node-roll.d",
+            "instance-console-pre.d",
         ];
         assert_eq!(names, all);
         let of_both: Vec<String> = point_directories(HooksVersion::V1).collect();

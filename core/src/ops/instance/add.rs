@@ -81,6 +81,9 @@ pub struct InstanceAdd {
     pub clone_of: Option<CloneSource>,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
+    /// `None` for that of its source, or else the default one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<crate::names::ProjectName>,
 }
 
 /// The result of the check: the new instance (not yet started) and the source of an import or a clone.
@@ -155,6 +158,7 @@ fn bare_instance(
         generation: 0,
         disks_active: false,
         snapshots: Vec::new(),
+        project: op.project_in(given.cluster)?.uuid,
     })
 }
 
@@ -186,6 +190,7 @@ impl InstanceAdd {
             os_params_secret: Default::default(),
             placement: Default::default(),
             pool: None,
+            project: None,
         }
     }
 
@@ -314,7 +319,26 @@ impl Operation for InstanceAdd {
         title: "creation of",
         action: "create",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&[
+            "name",
+            "template",
+            "pool",
+            "disks",
+            "nics",
+            "no_nics",
+            "os",
+            "hv",
+            "be",
+            "cloud_init",
+            "no_install",
+            "no_start",
+            "no_wait_for_sync",
+            "tags",
+            "source",
+            "clone_of",
+            "placement",
+            "project",
+        ]),
         command: "gnt-instance add, gnt-backup import",
         hooks1: Some(HookRow::both("instance-add", "OP_INSTANCE_CREATE", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-add", "OP_INSTANCE_CREATE", hooks::INSTANCE_NODES)),
@@ -393,6 +417,7 @@ impl Operation for InstanceAdd {
             Locks::within_cluster().exclusive(LockName::Instance(&self.name)),
             self.disks.iter(),
         );
+        let locks = self.project.iter().map(LockName::Project).fold(locks, Locks::shared);
         let nodes = self.primary.iter().chain(&self.secondary);
         let locks = nodes.fold(locks, |locks, node| locks.shared(LockName::Node(node)));
         match (&self.source, &self.clone_of) {

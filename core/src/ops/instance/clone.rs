@@ -204,6 +204,7 @@ fn describe(cluster: &Cluster, instance: &Instance, snapshot: Option<&Snapshot>)
         tags: then.tags,
         os_is_image: then.os_is_image,
         cloud_init: then.cloud_init,
+        project: None,
     }
 }
 

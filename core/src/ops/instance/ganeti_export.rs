@@ -172,6 +172,7 @@ impl Translation<'_> {
             os_is_image: false,
             cloud_init: None,
             generation: None,
+            project: None,
         };
         if !self.obstacles.is_empty() {
             return Err(self.obstacles.join("; "));

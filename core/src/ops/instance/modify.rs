@@ -79,6 +79,9 @@ pub struct InstanceModify {
     pub expected_networks: Vec<NetworkName>,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
+    /// The project to which it moves, with its backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<crate::names::ProjectName>,
 }
 
 impl InstanceModify {
@@ -98,6 +101,7 @@ impl InstanceModify {
             ignore_ipolicy: false,
             template: None,
             pool: None,
+            project: None,
             secondary: None,
             no_wait_for_sync: false,
             offline: None,
@@ -129,7 +133,8 @@ impl InstanceModify {
     fn is_empty(&self) -> bool {
         let no_devices = self.disks.is_empty() && self.nics.is_empty() && !conversion::is_requested(self);
         let no_params = self.hv.is_empty() && self.be.is_empty() && !self.changes_os_params();
-        no_devices && no_params && self.os.is_none() && self.offline.is_none() && self.cloud_init.is_empty()
+        let no_settings = self.os.is_none() && self.offline.is_none() && self.project.is_none();
+        no_devices && no_params && no_settings && self.cloud_init.is_empty()
     }
 
     fn changes_os_params(&self) -> bool {
@@ -145,6 +150,9 @@ impl InstanceModify {
         let mut after = Instance { offline: self.offline.unwrap_or(before.offline), ..before.clone() };
         if let Some(os) = self.os.as_ref().filter(|os| **os != before.os) {
             install::set_os(given.cluster, &mut after, os)?;
+        }
+        if let Some(name) = &self.project {
+            after.project = given.cluster.project_named(name).map_err(Refusal)?.uuid;
         }
         install::change_params(&mut after, &self.os_params, &self.os_params_private)?;
         let fresh_id = plan_parts::fresh_uuid(given, plan_parts::OBJECT);
@@ -271,7 +279,19 @@ impl Operation for InstanceModify {
         title: "change of",
         action: "modify",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&[
+            "instance",
+            "disks",
+            "nics",
+            "os",
+            "hv",
+            "be",
+            "cloud_init",
+            "template",
+            "pool",
+            "no_wait_for_sync",
+            "hotplug",
+        ]),
         command: "gnt-instance modify",
         hooks1: Some(HookRow::both("instance-modify", "OP_INSTANCE_SET_PARMS", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-modify", "OP_INSTANCE_SET_PARAMS", hooks::INSTANCE_NODES)),
@@ -310,6 +330,7 @@ impl Operation for InstanceModify {
 
     fn properties(&self) -> Properties {
         Properties {
+            needs_admin: self.project.is_some(),
             is_copy: self.template.is_some() || self.pool.is_some() || !self.disks.is_empty(),
             ..Properties::default()
         }
@@ -329,6 +350,7 @@ impl Operation for InstanceModify {
 
     fn locks(&self) -> Locks {
         let mut locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
+        locks = self.project.iter().map(LockName::Project).fold(locks, Locks::shared);
         if let Some(node) = &self.secondary {
             locks = locks.shared(LockName::Node(node)).shared(LockName::InstanceNetworks);
         }
@@ -402,6 +424,9 @@ impl Operation for InstanceModify {
         let mut plan = Plan { warnings: warnings.clone(), ..Plan::new() };
         if self.changes_os_params() && lookup::node_with_disks(given.cluster, &after.primary).is_ok() {
             plan = install::plan_verify(plan, given.cluster, after, &SecretOsParams::default());
+        }
+        if before.project != after.project {
+            plan = crate::ops::project_rules::plan_move(plan, given.cluster, after);
         }
         let plan = hotplug.plan_unplug(plan, before);
         let plan = match conversion::is_requested(self) {

@@ -39,7 +39,7 @@ impl Operation for InstanceMultiAlloc {
         title: "creation of a batch of instances in",
         action: "create a batch of instances in",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instances"]),
         command: "gnt-instance batch-create",
         hooks1: None,
         hooks2: None,

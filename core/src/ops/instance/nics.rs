@@ -13,6 +13,10 @@ use crate::{
     params::{NicParams, Overrides, ParamError, Params, RESET, resolve},
 };
 
+/// The parameters of a NIC that a confined caller sets up outside of a network. They override every default.
+const CONFINED_NIC: [(&str, &str); 5] =
+    [("mode", "user"), ("restrict", "true"), ("link", ""), ("vlan", ""), ("ssh_port", "")];
+
 /// Returns the network into which the settings put a NIC.
 pub(super) fn named_network(settings: &NicSettings) -> Option<&NetworkName> {
     match &settings.network {
@@ -160,7 +164,14 @@ impl<'a> Draft<'a> {
         network: Option<&Network>,
     ) -> Result<Overrides<NicParams>, ParamError> {
         let Some(network) = network else {
-            return settings.params.apply(&self.cluster.defaults.nic, &before.params);
+            let committed =
+                self.cluster.instances.get(&self.instance.name).into_iter().flat_map(|it| &it.nics);
+            let is_kept = committed.filter(|nic| nic.network.is_none()).any(|nic| nic.id == before.id);
+            let own = match self.context.is_confined && !(is_kept && settings.params.is_empty()) {
+                true => &Overrides::from_pairs(CONFINED_NIC)?,
+                false => &before.params,
+            };
+            return settings.params.apply(&self.cluster.defaults.nic, own);
         };
         match settings.params.iter().find(|(_, value)| *value != RESET) {
             Some((name, value)) => {

@@ -62,7 +62,7 @@ impl Operation for InstanceReboot {
         title: "reboot of",
         action: "reboot",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "kind", "shutdown_timeout_s"]),
         command: "gnt-instance reboot",
         hooks1: None,
         hooks2: Some(HookRow::both("instance-reboot", "OP_INSTANCE_REBOOT", hooks::INSTANCE_NODES)),

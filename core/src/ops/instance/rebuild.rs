@@ -42,7 +42,7 @@ impl Operation for InstanceRebuild {
         title: "rebuild of",
         action: "rebuild",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["reinstall", "start"]),
         command: "",
         hooks1: None,
         hooks2: None,

@@ -66,7 +66,7 @@ impl Operation for InstanceReinstall {
         title: "reinstallation of",
         action: "reinstall",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "os", "after_shutdown", "cloud_init"]),
         command: "gnt-instance reinstall",
         hooks1: None,
         hooks2: Some(HookRow::both("instance-reinstall", "OP_INSTANCE_REINSTALL", hooks::INSTANCE_NODES)),

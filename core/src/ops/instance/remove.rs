@@ -40,7 +40,7 @@ impl Operation for InstanceRemove {
         title: "removal of",
         action: "remove",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "shutdown_timeout_s"]),
         command: "gnt-instance remove",
         hooks1: Some(HookRow::both("instance-remove", "OP_INSTANCE_REMOVE", hooks::MASTER)),
         hooks2: Some(HookRow::new(

@@ -30,7 +30,7 @@ impl Operation for InstanceRename {
         title: "renaming of",
         action: "rename",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "new_name"]),
         command: "gnt-instance rename",
         hooks1: None,
         hooks2: Some(HookRow::both("instance-rename", "OP_INSTANCE_RENAME", hooks::INSTANCE_NODES)),

@@ -52,7 +52,7 @@ impl Operation for InstanceShutdown {
         title: "shutdown of",
         action: "shut down",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "timeout_s", "force"]),
         command: "gnt-instance shutdown",
         hooks1: Some(HookRow::both("instance-shutdown", "OP_INSTANCE_SHUTDOWN", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-stop", "OP_INSTANCE_SHUTDOWN", hooks::INSTANCE_NODES)),

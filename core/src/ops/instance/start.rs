@@ -114,7 +114,7 @@ impl Operation for InstanceStart {
         title: "start of",
         action: "start",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "hv"]),
         command: "gnt-instance start",
         hooks1: Some(HookRow::both("instance-start", "OP_INSTANCE_STARTUP", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-start", "OP_INSTANCE_STARTUP", hooks::INSTANCE_NODES)),

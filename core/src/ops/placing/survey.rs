@@ -76,7 +76,12 @@ impl Surveyor<'_> {
         }
         match self.before.map(|it| &it.primary).or(self.taken.first()) {
             Some(node) => Ok(Vec::from_iter(cluster.groups.get(&lookup::node(cluster, node)?.group))),
-            None => Ok(cluster.groups.values().collect()),
+            None => {
+                let project = self.op.project(cluster);
+                let is_allowed =
+                    |group: &&Group| project.is_none_or(|it| it.node_groups.contains(&group.uuid));
+                Ok(cluster.groups.values().filter(is_allowed).collect())
+            }
         }
     }
 }

@@ -50,7 +50,7 @@ impl Operation for SnapshotCreate {
         title: "snapshot of",
         action: "take a snapshot of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "name"]),
         command: "gnt-instance snapshot create",
         hooks1: Some(HookRow::both("instance-snapshot", "OP_INSTANCE_SNAPSHOT", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-snapshot", "OP_INSTANCE_SNAPSHOT", hooks::INSTANCE_NODES)),

@@ -29,7 +29,7 @@ impl Operation for SnapshotRemove {
         title: "removal of a snapshot of",
         action: "remove a snapshot of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "name"]),
         command: "gnt-instance snapshot remove",
         hooks1: Some(HookRow::both(
             "instance-snapshot-remove",

@@ -86,7 +86,7 @@ impl Operation for SnapshotRollback {
         title: "rollback of",
         action: "roll back",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["instance", "name"]),
         command: "gnt-instance snapshot rollback",
         hooks1: Some(HookRow::both("instance-rollback", "OP_INSTANCE_ROLLBACK", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-rollback", "OP_INSTANCE_ROLLBACK", hooks::INSTANCE_NODES)),

@@ -24,7 +24,7 @@ impl Operation for TagsDel {
         title: "removal of tags of",
         action: "remove tags from",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["object", "tags"]),
         command: "gnt-instance remove-tags",
         hooks1: None,
         hooks2: None,

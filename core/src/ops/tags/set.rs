@@ -76,7 +76,7 @@ impl Operation for TagsSet {
         title: "tagging of",
         action: "add tags to",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Operator,
+        submitter: Submitter::Team(&["object", "tags"]),
         command: "gnt-instance add-tags",
         hooks1: None,
         hooks2: None,

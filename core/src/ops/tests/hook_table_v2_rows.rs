@@ -49,6 +49,17 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_CLUSTER_BALANCE",
         "OP_NODE_FAILOVER",
         "OP_INSTANCE_REBUILD",
+        "OP_PROJECT_ADD",
+        "OP_PROJECT_MODIFY",
+        "OP_PROJECT_REMOVE",
+        "OP_GRANT_ADD",
+        "OP_GRANT_REMOVE",
+        "OP_USER_ADD",
+        "OP_USER_MODIFY",
+        "OP_USER_REMOVE",
+        "OP_TOKEN_ADD",
+        "OP_TOKEN_REMOVE",
+        "OP_OIDC_SET",
     ];
     assert_eq!(without, expected);
     for (op, prepared) in prepared() {

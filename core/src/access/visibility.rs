@@ -1,0 +1,98 @@
+//! The part of the configuration that a confined caller sees.
+//!
+//! Queries and name lookups run on a reduced copy, so that not even a suggestion for a typo can name anything else.
+
+use std::collections::BTreeSet;
+
+use uuid::Uuid;
+
+use super::{Access, Project, Record, Rights};
+use crate::{
+    certificates::ClientRole,
+    model::{Cluster, Export, Instance, Instances},
+    names::{InstanceName, ProjectName},
+    shared_map::SharedMap,
+};
+
+/// Stands for the name of another project's instance.
+const HIDDEN: &str = "[hidden]";
+
+impl Cluster {
+    pub fn projects_of<'a>(&'a self, rights: &Rights) -> impl Iterator<Item = &'a Project> {
+        self.projects().filter(|project| rights.role_in(project.uuid).is_some())
+    }
+
+    /// Looks a project up among those of a caller.
+    pub fn visible_project(&self, rights: &Rights, name: &ProjectName) -> Result<&Project, String> {
+        let known = || self.projects_of(rights).map(|project| project.name.as_str());
+        let found = self.projects_of(rights).find(|project| project.name == *name);
+        found.ok_or_else(|| crate::names::unknown("project", name.as_str(), known()))
+    }
+
+    /// Returns a copy with some projects' objects, but without backups: see [`Cluster::exports_in`].
+    ///
+    /// Nodes, groups, pools and defaults stay, because instances are resolved with them.
+    #[must_use]
+    pub fn reduced_to(&self, projects: &BTreeSet<Uuid>) -> Cluster {
+        let instances = projects.iter().flat_map(|project| self.instances.in_project(*project));
+        let instances = Instances::from_iter(instances.map(|it| (it.name.clone(), it.clone())));
+        let projects = Vec::from_iter(projects.iter().filter_map(|uuid| self.project(*uuid)));
+        let used =
+            BTreeSet::from_iter(instances.values().flat_map(|it| &it.nics).filter_map(|nic| nic.network));
+        let is_usable = |uuid| used.contains(uuid) || projects.iter().any(|it| it.networks.contains(uuid));
+        let networks = self.networks.iter().filter(|(uuid, _)| is_usable(uuid));
+        let images = self.images.iter().filter(|(name, _)| projects.iter().any(|it| it.allows_os(name)));
+        Cluster {
+            uuid: self.uuid,
+            name: self.name.clone(),
+            serial: self.serial,
+            master: self.master.clone(),
+            hooks: self.hooks.clone(),
+            hypervisor: self.hypervisor,
+            defaults: self.defaults.clone(),
+            ganeti_compat: self.ganeti_compat,
+            fence_command: self.fence_command.clone(),
+            master_address: None,
+            allowed: self.allowed.clone(),
+            resume_limit_ms: self.resume_limit_ms,
+            tags: Default::default(),
+            groups: self.groups.clone(),
+            networks: networks.map(|(uuid, network)| (*uuid, network.clone())).collect(),
+            nodes: self.nodes.clone(),
+            instances,
+            exports: Default::default(),
+            images: images.map(|(name, image)| (name.clone(), image.clone())).collect(),
+            clients: Default::default(),
+            cleanups: Default::default(),
+            roll: None,
+            pools: self.pools.clone(),
+            backup_schedules: Default::default(),
+            transition: None,
+            unconfirmed: self.unconfirmed.clone(),
+            access: Access::from(Vec::from_iter(projects.iter().map(|it| Record::Project((*it).clone())))),
+        }
+    }
+
+    /// Returns the backups of some projects.
+    pub fn exports_in(&self, projects: &BTreeSet<Uuid>) -> SharedMap<Uuid, Export> {
+        let instances = projects.iter().flat_map(|project| self.instances.in_project(*project));
+        let owners = BTreeSet::from_iter(instances.map(|instance| instance.uuid));
+        let is_own = |export: &&Export| match export.project {
+            Some(project) => projects.contains(&project),
+            None => export.owner.is_some_and(|owner| owners.contains(&owner)),
+        };
+        self.exports.values().filter(is_own).map(|export| (export.uuid, export.clone())).collect()
+    }
+
+    /// Removes the names of instances that a caller may not see from a message, except the one that it gave itself.
+    pub fn conceal(&self, rights: &Rights, given: &str, message: &mut String) {
+        let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c);
+        let is_foreign = |instance: &Instance| !rights.allow(Some(instance.project), ClientRole::Reader);
+        let parts = message.split_inclusive(is_separator).flat_map(|part| {
+            let (word, rest) = part.split_at(part.trim_end_matches(is_separator).trim_end_matches('.').len());
+            let named = InstanceName::parse(word).ok().and_then(|name| self.instances.get(&name));
+            [if word != given && named.is_some_and(is_foreign) { HIDDEN } else { word }, rest]
+        });
+        *message = parts.collect();
+    }
+}

@@ -1,0 +1,75 @@
+//! OP_PROJECT_REMOVE: removes an empty project, with the grants and tokens for it.
+
+use serde::{Deserialize, Serialize};
+
+use super::common;
+use crate::{
+    access::{DEFAULT_PROJECT, Key},
+    edit::Edit,
+    locks::{LockName, Locks},
+    model::Cluster,
+    names::ProjectName,
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProjectRemove {
+    pub name: ProjectName,
+}
+
+impl Operation for ProjectRemove {
+    const ROW: Row = Row {
+        op_id: "OP_PROJECT_REMOVE",
+        title: "removal of project",
+        action: "remove project",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Admin,
+        command: "gnt-project remove",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = Plan;
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn redact(&mut self) {}
+
+    fn locks(&self) -> Locks {
+        common::locks().exclusive(LockName::Project(&self.name))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
+        let cluster = given.cluster;
+        let uuid = cluster.project_named(&self.name).map_err(Refusal)?.uuid;
+        if uuid == DEFAULT_PROJECT {
+            return Err(Refusal("every cluster has the default project".to_owned()));
+        }
+        let instances = cluster.instances.in_project(uuid).map(|it| format!("instance {}", it.name));
+        let backups = cluster.exports.values().filter(|it| it.project == Some(uuid));
+        let clients = cluster.clients.values().filter(|it| it.project == Some(uuid));
+        let mut contents = instances
+            .chain(backups.map(|it| format!("{} on {}", it.describe(), it.node)))
+            .chain(clients.map(|it| format!("the certificate of client {}", it.name)));
+        if let Some(first) = contents.next() {
+            return Err(Refusal(format!("it is not empty: it has {first}")));
+        }
+        let grants = cluster.access.grants.values().filter(|it| it.rights.projects.contains_key(&uuid));
+        let grants = grants.map(|it| common::set_role(cluster, it.grantee.clone(), Some(uuid), None).1);
+        let tokens = common::remove_tokens(cluster, |token| token.project == Some(uuid));
+        Ok(grants
+            .chain(tokens)
+            .fold(Plan::new(), Plan::edit)
+            .edit(Edit::AccessRemove { key: Key::Project(uuid) }))
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, plan: &Plan) -> Plan {
+        plan.clone()
+    }
+
+    fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
+        let op = ProjectRemove { name: examples::label("blue") };
+        vec![(examples::with_team(), examples::context(), op)]
+    }
+}

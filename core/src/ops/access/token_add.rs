@@ -1,0 +1,108 @@
+//! OP_TOKEN_ADD: adds an API token. The client draws the secret, so no job ever holds it.
+
+use serde::{Deserialize, Serialize};
+
+use super::common;
+use crate::{
+    access::{Record, Secret, Token},
+    certificates::ClientRole,
+    locks::Locks,
+    model::Cluster,
+    names::{ProjectName, TokenName, UserName},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+    },
+};
+
+const DAY_MS: u64 = 86_400_000;
+const DAYS_DEFAULT: u64 = 90;
+const DAYS_MAX: u64 = 3_660;
+/// For each user, including expired ones: users add their own.
+const TOKENS_MAX: usize = 100;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenAdd {
+    pub user: UserName,
+    pub name: TokenName,
+    pub secret_sha256: Secret,
+    /// 0 for the default.
+    pub lifetime_ms: u64,
+    pub role: Option<ClientRole>,
+    pub project: Option<ProjectName>,
+}
+
+impl Operation for TokenAdd {
+    const ROW: Row = Row {
+        op_id: "OP_TOKEN_ADD",
+        title: "creation of token",
+        action: "add token",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Owner,
+        command: "gnt-token add",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = Plan;
+
+    fn target(&self) -> String {
+        format!("{}/{}", self.user, self.name)
+    }
+
+    fn redact(&mut self) {
+        self.secret_sha256.redact();
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { confines: true, ..Properties::default() }
+    }
+
+    fn locks(&self) -> Locks {
+        common::locks()
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
+        let (cluster, access) = (given.cluster, &given.cluster.access);
+        let TokenAdd { user, name, secret_sha256, lifetime_ms, role, project } = self.clone();
+        common::user(cluster, user.as_str())?;
+        let own = Vec::from_iter(access.tokens.values().filter(|it| it.user == user));
+        if own.iter().any(|it| it.name == name) || access.tokens.contains_key(&secret_sha256.0) {
+            return Err(Refusal(
+                "a token with this name or this secret already exists: remove it first".to_owned(),
+            ));
+        }
+        if own.len() >= TOKENS_MAX {
+            return Err(Refusal(format!("user {user} already has {TOKENS_MAX} tokens: remove one first")));
+        }
+        if lifetime_ms > DAYS_MAX * DAY_MS {
+            let days = lifetime_ms.div_ceil(DAY_MS);
+            return Err(Refusal(format!("a lifetime of {days} days is too long: the limit is {DAYS_MAX}")));
+        }
+        let (project, created_ms) = (common::scope(cluster, project.as_ref(), None)?, given.context.now_ms);
+        let expires_ms = created_ms + if lifetime_ms == 0 { DAYS_DEFAULT * DAY_MS } else { lifetime_ms };
+        let token = Token { user, name, secret_sha256, role, project, created_ms, expires_ms };
+        let mut plan = Plan::new();
+        let held = access.bearer(&token).and_then(|(_, rights)| rights.highest());
+        if held.is_none() || held < role {
+            let held = held.map_or("none", ClientRole::as_str);
+            plan.warnings
+                .push(format!("a token has no more rights than its user, so its role is {held} for now"));
+        }
+        Ok(plan.edit(common::put(Record::Token(token))))
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, plan: &Plan) -> Plan {
+        plan.clone()
+    }
+
+    fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
+        let op = TokenAdd {
+            user: examples::label("alice"),
+            name: examples::label("deploy"),
+            secret_sha256: Secret("1".repeat(64)),
+            lifetime_ms: 0,
+            role: Some(ClientRole::Reader),
+            project: Some(examples::label("blue")),
+        };
+        vec![(examples::with_team(), examples::context(), op)]
+    }
+}

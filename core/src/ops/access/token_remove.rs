@@ -1,0 +1,58 @@
+//! OP_TOKEN_REMOVE: revokes an API token with immediate effect.
+
+use serde::{Deserialize, Serialize};
+
+use super::common;
+use crate::{
+    locks::Locks,
+    model::Cluster,
+    names::{TokenName, UserName},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenRemove {
+    pub user: UserName,
+    pub name: TokenName,
+}
+
+impl Operation for TokenRemove {
+    const ROW: Row = Row {
+        op_id: "OP_TOKEN_REMOVE",
+        title: "removal of token",
+        action: "remove token",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Owner,
+        command: "gnt-token remove",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = Plan;
+
+    fn target(&self) -> String {
+        format!("{}/{}", self.user, self.name)
+    }
+
+    fn redact(&mut self) {}
+
+    fn locks(&self) -> Locks {
+        common::locks()
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
+        let mut edits =
+            common::remove_tokens(given.cluster, |it| it.user == self.user && it.name == self.name);
+        let unknown =
+            || Refusal(format!("user {} has no token {}: see gnt-token list", self.user, self.name));
+        Ok(Plan::new().edit(edits.next().ok_or_else(unknown)?))
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, plan: &Plan) -> Plan {
+        plan.clone()
+    }
+
+    fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
+        let op = TokenRemove { user: examples::label("alice"), name: examples::label("ci") };
+        vec![(examples::with_team(), examples::context(), op)]
+    }
+}

@@ -1,0 +1,59 @@
+//! OP_USER_REMOVE: removes a user with its tokens and grants, so that a later user of that name inherits nothing.
+
+use serde::{Deserialize, Serialize};
+
+use super::common;
+use crate::{
+    access::{CallerKind, Grantee, Key, Subject},
+    edit::Edit,
+    locks::Locks,
+    model::Cluster,
+    names::UserName,
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserRemove {
+    pub name: UserName,
+}
+
+impl Operation for UserRemove {
+    const ROW: Row = Row {
+        op_id: "OP_USER_REMOVE",
+        title: "removal of user",
+        action: "remove user",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Admin,
+        command: "gnt-user remove",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = Plan;
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn redact(&mut self) {}
+
+    fn locks(&self) -> Locks {
+        common::locks()
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
+        common::user(given.cluster, self.name.as_str())?;
+        let subject = Subject { kind: CallerKind::Password, name: self.name.to_string() };
+        let keys = [Key::Grants(Grantee { is_group: false, subject }), Key::User(self.name.clone())];
+        let tokens = common::remove_tokens(given.cluster, |token| token.user == self.name);
+        Ok(tokens.chain(keys.map(|key| Edit::AccessRemove { key })).fold(Plan::new(), Plan::edit))
+    }
+
+    fn plan(&self, _given: CheckInput<'_>, plan: &Plan) -> Plan {
+        plan.clone()
+    }
+
+    fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
+        let op = UserRemove { name: examples::label("alice") };
+        vec![(examples::with_team(), examples::context(), op)]
+    }
+}

@@ -1,0 +1,36 @@
+//! Delete protection: the backend parameter `protected`.
+
+use super::{
+    DisksRecreate, InstanceRebuild, InstanceReinstall, InstanceRemove, Operation, Plan, Refusal, Row,
+    SnapshotRollback,
+};
+use crate::model::{Cluster, Instance};
+
+/// The operations that discard the contents of an instance's disks.
+const DESTRUCTIVE: [Row; 5] = [
+    InstanceRemove::ROW,
+    InstanceReinstall::ROW,
+    InstanceRebuild::ROW,
+    SnapshotRollback::ROW,
+    DisksRecreate::ROW,
+];
+
+/// Refuses to discard data of a protected instance, even in the job that lifts the protection.
+pub(super) fn check(
+    cluster: &Cluster,
+    row: &Row,
+    before: Option<&Instance>,
+    plan: &Plan,
+) -> Result<(), Refusal> {
+    let Some(before) = before else { return Ok(()) };
+    let loses_disk =
+        |after: &Instance| before.disks.iter().any(|disk| after.disks.iter().all(|it| it.id != disk.id));
+    let discards = DESTRUCTIVE.iter().any(|it| it.op_id == row.op_id) || plan.claim().is_some_and(loses_disk);
+    if discards && cluster.be_of(before).protected {
+        return Err(Refusal(format!(
+            "it is protected: first run gnt-instance modify -B protected=false {}",
+            before.name
+        )));
+    }
+    Ok(())
+}
