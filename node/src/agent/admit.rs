@@ -74,7 +74,7 @@ impl Agent {
         let is_local = match peer {
             Peer::Unix { .. } => true,
             Peer::Tls { role: Role::Master, .. } => false,
-            Peer::Tls { .. } | Peer::Forwarded { .. } | Peer::Person { .. } => {
+            Peer::Tls { .. } => {
                 return Err(Status::permission_denied(format!("{peer} is not a master")));
             }
             Peer::TlsAnonymous { .. } => {

@@ -78,10 +78,7 @@ impl Agent {
             tracing::warn!("the cluster has a new master key");
             let own = match peer {
                 Peer::Tls { fingerprint, .. } => Some(*fingerprint),
-                Peer::Forwarded { .. }
-                | Peer::Person { .. }
-                | Peer::Unix { .. }
-                | Peer::TlsAnonymous { .. } => None,
+                Peer::Unix { .. } | Peer::TlsAnonymous { .. } => None,
             };
             self.close_masters(own);
         }

@@ -281,6 +281,8 @@ pub fn job_finished(job: &JobBrief) -> v1::Job {
         status: v1::JobStatus::from(job.ending.map_or(Status::Running, Status::from)).into(),
         error: job.error.as_deref().map(Into::into),
         user: job.user.clone(),
+        caller: job.caller.as_deref().map(Into::into),
+        project: job.project.as_ref().map(|it| it.name.to_string()).unwrap_or_default(),
         reason: job.reason.clone(),
         dry_run: job.dry_run,
         submitted_ms: job.submitted_ms,

@@ -6,13 +6,15 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use muster_core::{
+    access::Subject,
+    certificates::ClientRole,
     devices::DeviceRef,
     disk_template::DiskTemplate,
     groups::AllocPolicy,
     model::backup::TimeOfDay,
     names::{
         ClientName, ClusterName, GenerationName, GroupName, InstanceName, NetworkName, NodeName, OsName,
-        ScheduleName, SnapshotName,
+        ProjectName, ScheduleName, SnapshotName, TokenName, UserName,
     },
     networks::{MacPrefix, Subnet, Subnet6},
     node_access::FilePath,
@@ -85,6 +87,11 @@ texts! {
     OsName: fields::os, Into::into;
     SnapshotName: |field, text| SnapshotName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
     ScheduleName: |field, text| ScheduleName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
+    ProjectName: |field, text| ProjectName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
+    UserName: |field, text| UserName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
+    TokenName: |field, text| TokenName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
+    Subject: super::access::subject, |subject| subject.to_string();
+    ClientRole: super::access::role, |role| role.as_str().to_owned();
     GenerationName: |field, text| GenerationName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
     FilePath: |field, text| text.parse().map_err(|source| WireError::Allowed { field, source }), Into::into;
     TimeOfDay: |field, text| TimeOfDay::parse(text).ok_or_else(|| WireError::wrong(field, text, TimeOfDay::EXPECTED)), Into::into;

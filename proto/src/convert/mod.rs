@@ -1,5 +1,6 @@
 //! Conversions between protobuf messages and core types.
 
+pub mod access;
 pub mod backup;
 pub mod calls;
 mod cloud_init;
@@ -22,7 +23,7 @@ mod migration;
 pub mod mirror;
 pub mod operation;
 pub mod os;
-mod parameters;
+pub mod parameters;
 pub mod params;
 pub mod placement;
 pub mod protocol2;

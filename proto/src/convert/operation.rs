@@ -168,6 +168,8 @@ operations! {
     DisksActivate { instance }
     DisksDeactivate { instance }
     DisksReplace { instance, new_secondary, on_primary, auto, placement }
+    GrantAdd { subject, is_group, project, role }
+    GrantRemove { subject, is_group, project }
     GroupAdd { name, alloc_policy, ipolicy }
     GroupAssignNodes { group, nodes }
     GroupModify { name, alloc_policy, ipolicy }
@@ -201,8 +203,12 @@ operations! {
     NodeRejoin { name, ends_probation }
     NodeRemove { name }
     NodeRoll { name, chain }
+    OidcSet { provider }
     OsAdd { name, node, upload, content }
     OsRemove { name }
+    ProjectAdd { name, settings }
+    ProjectModify { name, settings }
+    ProjectRemove { name }
     ScheduleAdd { name, settings }
     ScheduleModify { name, settings }
     ScheduleRemove { name }
@@ -212,7 +218,12 @@ operations! {
     StorageModify { name, params, groups, all_groups, default_for }
     StorageRemove { name, abandon }
     TagsDel { object, tags }
-    TagsSet { object, tags };
+    TagsSet { object, tags }
+    TokenAdd { user, name, secret_sha256, lifetime_ms, role, project }
+    TokenRemove { user, name }
+    UserAdd { name, password_hash, groups }
+    UserModify { name, password_hash, add_groups, remove_groups, disabled }
+    UserRemove { name };
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
         BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile

@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 const VALUE_CHARS_MAX: usize = 200;
 
 /// All parameters that were given, but not the object that the title names.
-pub(super) fn parameters(op: &Op) -> String {
+pub fn parameters(op: &Op) -> String {
     let Ok(Value::Object(mut fields)) = serde_json::to_value(op) else { return String::new() };
     as_typed(op, &mut fields);
     // The master adds these for the locks; nobody asked for them.
@@ -43,6 +43,11 @@ pub(super) fn parameters(op: &Op) -> String {
 
 /// Replaces parameters and devices by their form on the command line.
 fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
+    // It is the target.
+    fields.remove("subject");
+    if let Some(Value::Object(provider)) = fields.get_mut("provider") {
+        provider.remove("ca_pem");
+    }
     for name in ["defaults", "reinstall"] {
         if let Some(Value::Object(nested)) = fields.remove(name) {
             fields.extend(nested);

@@ -46,7 +46,7 @@ pub fn cluster_info(cluster: &Cluster) -> v1::ClusterInfo {
         tags: cluster.tags.to_texts(),
         groups: u32::try_from(cluster.groups.len()).unwrap_or(u32::MAX),
         networks: u32::try_from(cluster.networks.len()).unwrap_or(u32::MAX),
-        clients: cluster.clients.values().map(client_info).collect(),
+        clients: cluster.clients.values().map(|it| client_info(cluster, it)).collect(),
         hypervisor: cluster.hypervisor.as_str().to_owned(),
         accel: resolve::<HvParams>(&[&defaults.hv]).accelerator().show(),
         nic: resolve::<NicParams>(&[&defaults.nic]).short_form(),
@@ -73,13 +73,14 @@ pub fn cluster_info(cluster: &Cluster) -> v1::ClusterInfo {
     }
 }
 
-pub fn client_info(client: &Client) -> v1::ClientInfo {
+pub fn client_info(cluster: &Cluster, client: &Client) -> v1::ClientInfo {
     v1::ClientInfo {
         name: client.name.to_string(),
         role: client.role.as_str().to_owned(),
         fingerprint: client.fingerprint.clone(),
         created_ms: client.created_ms,
         gateway: client.is_gateway,
+        project: client.project.map(|it| cluster.project_name(it).to_owned()),
     }
 }
 
@@ -179,6 +180,7 @@ pub fn instance_summary(cluster: &Cluster, instance: &Instance) -> v1::InstanceI
     let nic = |nic: &Nic| v1::NicInfo { ip: nic.ip.map(|ip| ip.to_string()), ..v1::NicInfo::default() };
     v1::InstanceInfo {
         name: instance.name.to_string(),
+        project: cluster.project_name(instance.project).to_owned(),
         uuid: instance.uuid.to_string(),
         primary: instance.primary.to_string(),
         secondaries: instance.secondaries().into_iter().map(Into::into).collect(),
@@ -275,6 +277,7 @@ pub fn export_info(export: &Export) -> v1::ExportInfo {
         owner: None,
         missing: export.is_missing,
         consistency: export.consistency().as_str().to_owned(),
+        project: Default::default(),
     }
 }
 

@@ -71,6 +71,8 @@ pub enum ExpectedPeer {
         /// SHA-256 of the CA's certificate.
         digest: Fingerprint,
     },
+    /// A master whose certificate one of these CAs has signed.
+    SignedMaster { roots: Arc<RootCertStore> },
 }
 
 /// Why the server is not the one expected.
@@ -108,6 +110,16 @@ impl ClientTls {
     /// A host that is about to enrol: no certificate yet, and only the CA's digest to go by.
     pub fn enrolment(digest: Fingerprint) -> Self {
         Self { own: None, expect: ExpectedPeer::CaDigest { digest } }
+    }
+
+    /// Returns the settings of a client that has a token in place of a certificate; `None` if the text has no CA.
+    pub fn without_certificate(ca_pem: &str) -> Option<Self> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(
+            pem::parse_many(ca_pem).ok()?.into_iter().map(|it| it.into_contents().into()),
+        );
+        (!roots.is_empty())
+            .then(|| Self { own: None, expect: ExpectedPeer::SignedMaster { roots: roots.into() } })
     }
 
     /// For one connection.
@@ -151,6 +163,7 @@ impl ServerVerifier {
                 Some(roots) => Ok(Some(roots.clone())),
                 None => Err(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)),
             },
+            ExpectedPeer::SignedMaster { roots } => Ok(Some(roots.clone())),
             ExpectedPeer::CaDigest { digest } => {
                 let ca = intermediates.iter().find(|certificate| Fingerprint::of(certificate) == *digest);
                 let ca = ca.ok_or_else(|| refusal(Unexpected::CaDigest { digest: *digest }))?;
@@ -187,7 +200,7 @@ impl ServerVerifier {
                 (Ok(_), Ok(_)) => Err(Unexpected::Key { key: *key }),
                 (Err(error), _) | (_, Err(error)) => Err(Unexpected::Identity(error)),
             },
-            ExpectedPeer::CaDigest { .. } => match found {
+            ExpectedPeer::CaDigest { .. } | ExpectedPeer::SignedMaster { .. } => match found {
                 Ok(Identity { kind: IdentityKind::Master { .. }, .. }) => Ok(()),
                 Ok(found) => Err(Unexpected::NotAnyMaster { found }),
                 Err(error) => Err(Unexpected::Identity(error)),

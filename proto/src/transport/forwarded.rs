@@ -1,14 +1,17 @@
 //! Requests made on behalf of another user: by a master candidate for a user on its host, or by a gateway for a logged-in
 //! user.
-use std::fmt;
 
 use http::HeaderValue;
-use uuid::Uuid;
 
 use super::roles::{ClientRole, Role};
 
 /// The metadata that says for whom; only that of another candidate or a gateway counts.
 pub const FORWARDED: &str = "muster-forwarded";
+/// The value of [`FORWARDED`] beside a token. Releases before 0.3.0 ignore tokens, and would use the sender's own role;
+/// they refuse this value.
+pub const WITH_TOKEN: &str = "token";
+/// The metadata by which a gateway reports its user's IP address.
+pub const CLIENT_ADDRESS: &str = "muster-client-address";
 
 /// The user on whose behalf a request is forwarded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,24 +22,6 @@ pub struct Forwarded {
     pub user: String,
     /// That host's node.
     pub node: String,
-}
-
-/// A program that makes requests on behalf of its logged-in users.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Gateway {
-    /// A user of this host.
-    User(u32),
-    /// A client with a certificate.
-    Client(Uuid),
-}
-
-impl fmt::Display for Gateway {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::User(uid) => write!(f, "user {uid} on this host"),
-            Self::Client(client) => write!(f, "client {client}"),
-        }
-    }
 }
 
 impl Forwarded {

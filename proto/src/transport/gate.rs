@@ -1,6 +1,8 @@
 //! Authentication and authorization for all services: identifies the caller, and checks that it is still accepted and may
 //! call the method. The check runs on every request, so revoking a certificate takes effect immediately, even on open
 //! connections.
+//!
+//! The master authorizes its clients itself, because their rights depend on tokens and grants in its store.
 use std::{
     future::{Ready, ready},
     net::{IpAddr, SocketAddr},
@@ -9,20 +11,25 @@ use std::{
 };
 
 use futures::future::{BoxFuture, Either};
-use http::HeaderValue;
+use http::{HeaderMap, header::AUTHORIZATION};
 use muster_host::log_refusal;
 use time::OffsetDateTime;
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 
 use super::{
-    forwarded::{FORWARDED, Forwarded, Gateway},
+    forwarded::FORWARDED,
     identity::{Fingerprint, Identity, IdentityKind},
     io::Connection,
     pki::{PkiError, Validity},
-    roles::{EPOCH_SEEN, Role, roles_for},
+    roles::{EPOCH_SEEN, Role, is_for_clients, purpose, roles_for},
+    unix_socket::ProcessDetails,
     usage::{self, answer},
 };
+
+/// Tells a local user without a role who has one.
+pub const LOCAL_ROLES: &str = "only root, the daemon's user and, on the master's socket, members of muster-operator \
+                               and muster-reader and users with a grant have one";
 
 /// The certificate that a caller presented. It holds the key; nothing else is known of it, and anybody can sign what it
 /// says.
@@ -97,6 +104,11 @@ pub trait Admission: Send + Sync + 'static {
 
     /// Whether this is the address of a member of the cluster, for which there is room whoever else calls.
     fn is_member(&self, address: IpAddr) -> bool;
+
+    /// Whether the routes authorize the methods for clients themselves: see [`is_for_clients`].
+    fn leaves_clients_to_routes(&self) -> bool {
+        false
+    }
 }
 
 /// As an [`Admission`] decides, but a client's certificate also has an end. Those of masters and nodes have none that counts:
@@ -107,6 +119,15 @@ pub(crate) fn admit(admission: &dyn Admission, certificate: &Certificate) -> Res
         return Err("it has expired".into());
     }
     admission.admit(certificate)
+}
+
+/// Gives the connection of a request more memory, once its token has been accepted in place of a certificate.
+pub fn accept_token<B>(request: &http::Request<B>) {
+    if let Some((Caller::Anonymous { .. }, Connection { usage: Some(usage), .. })) =
+        request.extensions().get()
+    {
+        usage.raise();
+    }
 }
 
 /// The authenticated caller, which handlers find in the request's extensions.
@@ -130,28 +151,6 @@ pub enum Peer {
         /// Where the connection comes from.
         address: SocketAddr,
     },
-    /// A user of another master candidate's host, whose master daemon passes the request on.
-    Forwarded {
-        /// That host's node.
-        node: String,
-        /// The user's name there.
-        user: String,
-        /// What that user may do there.
-        role: Role,
-        /// The connection.
-        connection: Connection,
-    },
-    /// Somebody who has logged in to a gateway.
-    Person {
-        /// The name there.
-        name: String,
-        /// Who asks for that person.
-        gateway: Gateway,
-        /// What both may do.
-        role: Role,
-        /// The gateway's connection.
-        connection: Connection,
-    },
     /// A process on this host.
     Unix {
         /// Its user.
@@ -160,6 +159,7 @@ pub enum Peer {
         gid: u32,
         /// Its process, where the kernel tells.
         pid: Option<i32>,
+        details: Arc<ProcessDetails>,
         /// What its user may do.
         role: Role,
         /// The connection.
@@ -176,10 +176,7 @@ impl Peer {
     /// What the caller may do.
     pub fn role(&self) -> Role {
         match self {
-            Self::Tls { role, .. }
-            | Self::Forwarded { role, .. }
-            | Self::Person { role, .. }
-            | Self::Unix { role, .. } => *role,
+            Self::Tls { role, .. } | Self::Unix { role, .. } => *role,
             Self::TlsAnonymous { .. } => Role::None,
         }
     }
@@ -187,10 +184,7 @@ impl Peer {
     /// The connection that the request came by; `None` for a caller that has not said who it is.
     pub fn connection(&self) -> Option<&Connection> {
         match self {
-            Self::Tls { connection, .. }
-            | Self::Forwarded { connection, .. }
-            | Self::Person { connection, .. }
-            | Self::Unix { connection, .. } => Some(connection),
+            Self::Tls { connection, .. } | Self::Unix { connection, .. } => Some(connection),
             Self::TlsAnonymous { .. } => None,
         }
     }
@@ -199,7 +193,7 @@ impl Peer {
     pub fn address(&self) -> Option<SocketAddr> {
         match self {
             Self::Tls { address, .. } | Self::TlsAnonymous { address } => Some(*address),
-            Self::Forwarded { .. } | Self::Person { .. } | Self::Unix { .. } => None,
+            Self::Unix { .. } => None,
         }
     }
 
@@ -207,9 +201,7 @@ impl Peer {
     pub fn identity(&self) -> Option<&Identity> {
         match self {
             Self::Tls { identity, .. } => Some(identity),
-            Self::TlsAnonymous { .. } | Self::Forwarded { .. } | Self::Person { .. } | Self::Unix { .. } => {
-                None
-            }
+            Self::TlsAnonymous { .. } | Self::Unix { .. } => None,
         }
     }
 }
@@ -219,8 +211,6 @@ impl std::fmt::Display for Peer {
         match self {
             Self::Tls { identity, address, .. } => write!(f, "{identity} at {address}"),
             Self::TlsAnonymous { address } => write!(f, "caller without a certificate at {address}"),
-            Self::Forwarded { node, user, .. } => write!(f, "{user} on {node}"),
-            Self::Person { name, gateway, .. } => write!(f, "{name}, by {gateway}"),
             Self::Unix { uid, .. } => write!(f, "user {uid} on this host"),
         }
     }
@@ -231,7 +221,7 @@ impl std::fmt::Display for Peer {
 pub(crate) enum Caller {
     Certificate { certificate: Certificate, address: SocketAddr },
     Anonymous { address: SocketAddr },
-    Unix { uid: u32, gid: u32, pid: Option<i32>, role: Role, is_gateway: bool },
+    Unix { uid: u32, gid: u32, pid: Option<i32>, role: Role, details: Arc<ProcessDetails> },
 }
 
 /// A layer that wraps a service in a [`Gate`].
@@ -283,8 +273,7 @@ where
         let caller = caller.ok_or_else(|| Status::internal("a connection without a caller"));
         let checked = caller.and_then(|caller| {
             let call = caller.1.usage.as_ref().map(|usage| usage.begin()).transpose()?;
-            let forwarded = request.headers().get(FORWARDED);
-            let peer = check(caller, request.uri().path(), forwarded, &*self.admission)?;
+            let peer = check(caller, request.uri().path(), request.headers(), &*self.admission)?;
             Ok((peer, call))
         });
         match checked {
@@ -321,17 +310,33 @@ where
 fn check(
     (caller, connection): &(Caller, Connection),
     path: &str,
-    forwarded: Option<&HeaderValue>,
+    headers: &HeaderMap,
     admission: &dyn Admission,
 ) -> Result<Peer, Status> {
     let needed =
         roles_for(path).ok_or_else(|| Status::unimplemented(format!("there is no method {path}")))?;
     let peer = admitted(caller, connection, admission)?;
-    let peer = match forwarded {
-        Some(forwarded) => asking_for(peer, caller, forwarded)?,
-        None => peer,
-    };
     let role = peer.role();
+    let is_client = match peer {
+        Peer::Unix { .. } => true,
+        Peer::TlsAnonymous { .. } => headers.contains_key(AUTHORIZATION),
+        Peer::Tls { role: Role::Master, .. } => headers.contains_key(FORWARDED),
+        Peer::Tls { .. } => role.of_client().is_some(),
+    };
+    if is_client && admission.leaves_clients_to_routes() && is_for_clients(path) {
+        return Ok(peer);
+    }
+    if let Peer::Unix { uid, role: Role::None, .. } = peer {
+        return Err(Status::permission_denied(format!(
+            "user {uid} has no role on this socket ({LOCAL_ROLES})"
+        )));
+    }
+    // By itself it might do more than the one for whom it asks.
+    if headers.contains_key(FORWARDED) {
+        return Err(Status::permission_denied(format!(
+            "{path} cannot be called with a token or on behalf of others"
+        )));
+    }
     if needed.contains(role) {
         return Ok(peer);
     }
@@ -341,82 +346,9 @@ fn check(
             Status::unauthenticated(format!("{needs}, and the caller has no certificate"))
         }
         Peer::Tls { .. } => Status::permission_denied(format!("{needs}; this certificate has {role}")),
-        Peer::Forwarded { user, .. } => {
-            Status::permission_denied(format!("{needs}; {user} has {role} on that host"))
-        }
-        Peer::Person { name, .. } => Status::permission_denied(format!("{needs}; {name} has {role}")),
         Peer::Unix { uid, .. } => {
             Status::permission_denied(format!("{needs}; user {uid} of this host has {role}"))
         }
-    })
-}
-
-/// For whom a caller asks that says so: a master candidate, or a gateway.
-fn asking_for(peer: Peer, caller: &Caller, forwarded: &HeaderValue) -> Result<Peer, Status> {
-    let Some(Forwarded { role, user, node }) = Forwarded::read(forwarded) else {
-        return Err(Status::invalid_argument(format!(
-            "{FORWARDED} does not identify the user on whose behalf the request is made"
-        )));
-    };
-    let (gateway, own, connection) = match (peer, caller) {
-        (Peer::Tls { role: Role::Master, connection, .. }, _) => {
-            return Ok(Peer::Forwarded { node, user, role, connection });
-        }
-        (Peer::Unix { uid, role, connection, .. }, Caller::Unix { is_gateway: true, .. }) => {
-            (Gateway::User(uid), role, connection)
-        }
-        (
-            Peer::Tls {
-                identity: Identity { kind: IdentityKind::Client { client, is_gateway: true, .. }, .. },
-                role,
-                connection,
-                ..
-            },
-            _,
-        ) => (Gateway::Client(client), role, connection),
-        // By itself it might do more than the one it asks for may.
-        (Peer::Tls { .. }, _) => {
-            let refused = "this certificate may not act on behalf of others: it was signed without --gateway";
-            return Err(Status::permission_denied(refused));
-        }
-        (peer, _) => {
-            return Err(Status::permission_denied(format!(
-                "{peer} may not act on behalf of others: that requires membership in the group muster-gateway \
-                 and a connection to the master's socket"
-            )));
-        }
-    };
-    Ok(Peer::Person { name: user, gateway, role: own.min(role), connection })
-}
-
-/// What people ask for by the methods that not every client may call.
-fn purpose(path: &str) -> Option<&'static str> {
-    Some(match path.strip_prefix("/muster.v1.")? {
-        "TokenService/CreateToken" => "creating a token",
-        "TokenService/ListPending" => "listing join requests",
-        "TokenService/RejectPending" => "rejecting a join request",
-        "OperationService/Submit" => "submitting an operation",
-        "JobService/CancelJob" => "canceling a job",
-        "JobService/RetryJob" => "retrying a job",
-        "JobService/ArchiveJobs" => "archiving jobs",
-        "JobFilterService/PutJobFilter" | "JobFilterService/DeleteJobFilter" => "changing the job filters",
-        "JobService/SetQueue" => "changing the job queue",
-        "WatcherService/SetWatcher" => "pausing or continuing the watcher",
-        "QueryService/InstanceConsole" => "opening an instance's console",
-        "QueryService/InstanceScreen" => "opening an instance's screen",
-        "QueryService/GetInstanceLog" => "reading an instance's console log",
-        "BackupService/Backup" => "backing up the cluster's configuration",
-        "BackupService/ExportKeys" => "exporting the cluster's keys",
-        "CommandService/RunCommand" => "running a command on nodes",
-        "CommandService/CopyFile" => "copying a file to nodes",
-        "ImageService/CheckImageName" | "ImageService/UploadImage" => "uploading an image",
-        "ImageService/DiscardUpload" => "discarding an upload",
-        "MasterService/TakeOver" => "making another host the master",
-        "HookSetService/SyncHookSet" => "syncing the hook set",
-        "HookRunsService/RunAgain" => "rerunning hooks",
-        "HookRunsService/ListHookCases" => "listing recorded hook environments",
-        "HookRunsService/Rehearse" => "rehearsing hooks on nodes",
-        _ => return None,
     })
 }
 
@@ -432,12 +364,8 @@ fn admitted(caller: &Caller, connection: &Connection, admission: &dyn Admission)
             Err(NotAdmitted(status)) => Err(*status),
         },
         Caller::Anonymous { address } => Ok(Peer::TlsAnonymous { address }),
-        Caller::Unix { uid, role: Role::None, .. } => Err(Status::permission_denied(format!(
-            "user {uid} has no role on this socket (only root, the daemon's user and, on the master's socket, \
-             members of muster-operator and muster-reader have one)"
-        ))),
-        Caller::Unix { uid, gid, pid, role, is_gateway: _ } => {
-            Ok(Peer::Unix { uid, gid, pid, role, connection })
+        Caller::Unix { uid, gid, pid, role, details } => {
+            Ok(Peer::Unix { uid, gid, pid, details, role, connection })
         }
     }
 }
@@ -491,14 +419,17 @@ mod tests {
         let master = Identity::master(uuid::Uuid::nil(), uuid::Uuid::nil());
         for identity in [node, master] {
             let role = identity.role();
-            assert_eq!(check(&caller(identity, earlier), health, None, &Everybody).unwrap().role(), role);
+            assert_eq!(
+                check(&caller(identity, earlier), health, &HeaderMap::new(), &Everybody).unwrap().role(),
+                role
+            );
         }
         assert_eq!(
-            check(&caller(client.clone(), later), health, None, &Everybody).unwrap().role(),
+            check(&caller(client.clone(), later), health, &HeaderMap::new(), &Everybody).unwrap().role(),
             Role::Reader
         );
         // Also while its connection is open.
-        let status = check(&caller(client, earlier), health, None, &Everybody).unwrap_err();
+        let status = check(&caller(client, earlier), health, &HeaderMap::new(), &Everybody).unwrap_err();
         assert_eq!(status.code(), Code::Unauthenticated);
         assert!(status.message().ends_with("was rejected: it has expired"), "{}", status.message());
     }
@@ -512,11 +443,11 @@ mod tests {
                 continue;
             }
             let purpose = purpose(path).unwrap_or_else(|| panic!("{path} has no words"));
-            let status = check(&caller, path, None, &Everybody).unwrap_err();
+            let status = check(&caller, path, &HeaderMap::new(), &Everybody).unwrap_err();
             let text = format!("{purpose} requires the role {roles}; this certificate has reader");
             assert_eq!((status.code(), status.message()), (Code::PermissionDenied, text.as_str()));
         }
-        let refused = check(&caller, "/muster.v1.JobService/GetJob", None, &Nobody).unwrap_err();
+        let refused = check(&caller, "/muster.v1.JobService/GetJob", &HeaderMap::new(), &Nobody).unwrap_err();
         assert_eq!(refused.message(), "this certificate was rejected: nobody is admitted");
     }
 
@@ -524,60 +455,41 @@ mod tests {
     fn users_without_a_role_may_not_even_enrol_by_the_socket() {
         let connection = Connection::unregistered();
         let user = |role| {
-            let caller = Caller::Unix { uid: 1000, gid: 100, pid: Some(2), role, is_gateway: false };
+            let caller = Caller::Unix { uid: 1000, gid: 100, pid: Some(2), role, details: Arc::default() };
             (caller, connection.clone())
         };
         let enrol = "/muster.v1.EnrolmentService/Enrol";
-        let status = check(&user(Role::None), enrol, None, &Nobody).unwrap_err();
+        let status = check(&user(Role::None), enrol, &HeaderMap::new(), &Nobody).unwrap_err();
         assert_eq!(status.code(), Code::PermissionDenied);
         assert!(status.message().starts_with("user 1000 has no role on this socket"), "{}", status.message());
 
         let status =
-            check(&user(Role::Reader), "/muster.v1.OperationService/Submit", None, &Nobody).unwrap_err();
+            check(&user(Role::Reader), "/muster.v1.OperationService/Submit", &HeaderMap::new(), &Nobody)
+                .unwrap_err();
         let text = "submitting an operation requires the role operator; user 1000 of this host has reader";
         assert_eq!((status.code(), status.message()), (Code::PermissionDenied, text));
-        let peer = check(&user(Role::Reader), "/muster.v1.JobService/GetJob", None, &Nobody).unwrap();
-        assert_eq!(peer, Peer::Unix { uid: 1000, gid: 100, pid: Some(2), role: Role::Reader, connection });
+        let peer =
+            check(&user(Role::Reader), "/muster.v1.JobService/GetJob", &HeaderMap::new(), &Nobody).unwrap();
+        assert_eq!(
+            peer,
+            Peer::Unix {
+                uid: 1000,
+                gid: 100,
+                pid: Some(2),
+                details: Arc::default(),
+                role: Role::Reader,
+                connection
+            }
+        );
     }
 
     #[test]
-    fn a_gateway_asks_for_people_who_may_do_what_both_may() {
-        let connection = Connection::unregistered();
-        let value = |role| Forwarded { role, user: "alice".to_owned(), node: "web".to_owned() }.to_value();
-        let ask = |is_gateway, own, role| {
-            let caller = Caller::Unix { uid: 33, gid: 33, pid: None, role: own, is_gateway };
-            check(&(caller, connection.clone()), "/muster.v1.JobService/GetJob", Some(&value(role)), &Nobody)
-        };
-        for (own, role, both) in [
-            (Role::Operator, Role::Reader, Role::Reader),
-            (Role::Operator, Role::Operator, Role::Operator),
-            (Role::Operator, Role::Admin, Role::Operator),
-        ] {
-            let peer = ask(true, own, role).unwrap();
-            let connection = connection.clone();
-            let (name, gateway) = ("alice".to_owned(), Gateway::User(33));
-            assert_eq!(peer, Peer::Person { name, gateway, role: both, connection });
-        }
-        let refused = ask(false, Role::Operator, Role::Reader).unwrap_err();
+    fn a_request_for_somebody_else_never_gets_the_role_of_its_sender() {
+        let admin = Identity::gateway(uuid::Uuid::nil(), uuid::Uuid::nil(), ClientRole::Admin);
+        let caller = caller(admin, OffsetDateTime::now_utc() + time::Duration::hours(1));
+        let headers =
+            HeaderMap::from_iter([(FORWARDED.parse().unwrap(), "reader web alice".parse().unwrap())]);
+        let refused = check(&caller, "/muster.v1.MasterService/TakeOver", &headers, &Everybody).unwrap_err();
         assert_eq!(refused.code(), Code::PermissionDenied);
-        assert!(refused.message().contains("muster-gateway"), "{}", refused.message());
-        // Nobody passes for a daemon.
-        assert_eq!(ask(true, Role::Admin, Role::Master).unwrap_err().code(), Code::InvalidArgument);
-    }
-
-    #[test]
-    fn a_certificate_asks_for_people_only_when_it_is_marked() {
-        let alice = Forwarded { role: Role::Admin, user: "alice".to_owned(), node: "web".to_owned() };
-        let (later, id) = (OffsetDateTime::now_utc() + time::Duration::hours(1), uuid::Uuid::nil());
-        let ask = |identity| {
-            let caller = caller(identity, later);
-            check(&caller, "/muster.v1.JobService/GetJob", Some(&alice.to_value()), &Everybody)
-        };
-        let peer = ask(Identity::gateway(id, id, ClientRole::Operator)).unwrap();
-        let Peer::Person { name, gateway, role, .. } = peer else { panic!("a person is asked for") };
-        assert_eq!((name.as_str(), gateway, role), ("alice", Gateway::Client(id), Role::Operator));
-        let refused = ask(Identity::client(id, id, ClientRole::Operator)).unwrap_err();
-        assert_eq!(refused.code(), Code::PermissionDenied);
-        assert!(refused.message().ends_with("signed without --gateway"), "{}", refused.message());
     }
 }

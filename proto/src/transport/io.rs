@@ -324,7 +324,8 @@ mod tests {
     async fn a_caller_that_sends_without_end_is_not_read_on_any_connection_and_others_are() {
         let (connections, open) = (Connections::default(), CancellationToken::new());
         let connect = |uid| {
-            let caller = Caller::Unix { uid, gid: uid, pid: None, role: Role::Reader, is_gateway: false };
+            let caller =
+                Caller::Unix { uid, gid: uid, pid: None, role: Role::Reader, details: Arc::default() };
             ServerIo::new(tokio::io::repeat(0), caller, None, &open, &connections).unwrap()
         };
         let is_read = |connection: &mut ServerIo<_>, bytes| {

@@ -54,8 +54,8 @@ pub use self::{
     describe::{describe, dial_error, unanswered},
     expect::{ClientTls, ExpectedPeer, Pins},
     first_byte::FirstByte,
-    forwarded::{FORWARDED, Forwarded, Gateway},
-    gate::{Admission, Certificate, NotAdmitted, Peer},
+    forwarded::{CLIENT_ADDRESS, FORWARDED, Forwarded, WITH_TOKEN},
+    gate::{Admission, Certificate, LOCAL_ROLES, NotAdmitted, Peer, accept_token},
     host_probe::{WITNESS_LIMIT, probe_host},
     identity::{Fingerprint, FingerprintError, Identity, IdentityError, IdentityKind, MASTER_DNS_NAME},
     io::{CONNECTIONS_MAX, Connection, Connections},
@@ -71,7 +71,9 @@ pub use self::{
         key_fingerprint, new_key_and_csr,
     },
     protocols::{PROTOCOLS, check_protocols, common_protocol, incompatible, is_incompatible},
-    roles::{ClientRole, ClientRoleError, EPOCH_SEEN, METHODS, Role, Roles, roles_for},
+    roles::{
+        ClientRole, ClientRoleError, EPOCH_SEEN, METHODS, Role, Roles, is_for_clients, purpose, roles_for,
+    },
     serve::{
         ANONYMOUS_MAX, DRAIN_LIMIT, HANDSHAKE_LIMIT, HANDSHAKES_MAX, SERVER_PING_INTERVAL, SERVER_PING_LIMIT,
         STREAMS_MAX, ServeError, serve_tls, serve_unix, serve_unix_among,
@@ -82,5 +84,5 @@ pub use self::{
         connect_unix_once,
     },
     tls::{TlsError, TlsState},
-    unix_socket::{SocketError, SocketPathTooLong, SocketPolicy, bind_unix, group_id},
+    unix_socket::{ProcessDetails, SocketError, SocketPathTooLong, SocketPolicy, bind_unix, group_id},
 };

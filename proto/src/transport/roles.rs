@@ -4,6 +4,7 @@
 //! descriptors, and reports each method without a row and each row without a method.
 use std::{collections::HashMap, fmt, str::FromStr, sync::LazyLock};
 
+use muster_core::{access::Need, certificates};
 use serde::{Deserialize, Serialize};
 
 /// Metadata by which a node that refuses a master, for its epoch or its key, says which epoch it has seen.
@@ -49,6 +50,16 @@ impl Role {
             Self::Admin => 0b00_1000,
             Self::Node => 0b01_0000,
             Self::Master => 0b10_0000,
+        }
+    }
+
+    /// Returns the role of a client; `None` for daemons and strangers.
+    pub fn of_client(self) -> Option<certificates::ClientRole> {
+        match self {
+            Self::Reader => Some(certificates::ClientRole::Reader),
+            Self::Operator => Some(certificates::ClientRole::Operator),
+            Self::Admin => Some(certificates::ClientRole::Admin),
+            Self::None | Self::Node | Self::Master => None,
         }
     }
 
@@ -123,6 +134,20 @@ impl Roles {
     /// The master.
     pub const MASTER: Self = Self(Role::Master.bit());
 
+    /// A role in a project is enough. The handler must then show and change only what belongs to that project.
+    const IN_PROJECTS: Self = Self(0b0100_0000);
+    /// Every authenticated client, even one without a role.
+    const CLIENT: Self = Self(0b1000_0000).or(Self::READER);
+
+    /// Returns what a client needs; `None` if being authenticated is enough.
+    pub fn need(self) -> Option<Need> {
+        let least = Role::ALL.into_iter().filter(|role| self.contains(*role)).find_map(Role::of_client);
+        let least = least.unwrap_or(certificates::ClientRole::Admin);
+        let need =
+            if self.0 & Self::IN_PROJECTS.0 == 0 { Need::Cluster(least) } else { Need::Somewhere(least) };
+        (self != Self::CLIENT).then_some(need)
+    }
+
     /// Both sets.
     pub const fn or(self, other: Self) -> Self {
         Self(self.0 | other.0)
@@ -154,6 +179,8 @@ impl fmt::Display for Roles {
     }
 }
 
+const TEAM_READER: Roles = Roles::READER.or(Roles::IN_PROJECTS);
+const TEAM_OPERATOR: Roles = Roles::OPERATOR.or(Roles::IN_PROJECTS);
 const PROBE: Roles = Roles::READER.or(Roles::NODE).or(Roles::MASTER);
 const REFLECTION: Roles = Roles::READER.or(Roles::MASTER);
 
@@ -171,12 +198,12 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.TokenService/CreateToken", Roles::ADMIN),
     ("/muster.v1.TokenService/ListPending", Roles::OPERATOR),
     ("/muster.v1.TokenService/RejectPending", Roles::ADMIN),
-    ("/muster.v1.OperationService/Submit", Roles::OPERATOR),
-    ("/muster.v1.JobService/GetJob", Roles::READER),
-    ("/muster.v1.JobService/ListJobs", Roles::READER),
-    ("/muster.v1.JobService/FollowJob", Roles::READER),
-    ("/muster.v1.JobService/CancelJob", Roles::OPERATOR),
-    ("/muster.v1.JobService/RetryJob", Roles::OPERATOR),
+    ("/muster.v1.OperationService/Submit", TEAM_OPERATOR),
+    ("/muster.v1.JobService/GetJob", TEAM_READER),
+    ("/muster.v1.JobService/ListJobs", TEAM_READER),
+    ("/muster.v1.JobService/FollowJob", TEAM_READER),
+    ("/muster.v1.JobService/CancelJob", TEAM_OPERATOR),
+    ("/muster.v1.JobService/RetryJob", TEAM_OPERATOR),
     ("/muster.v1.JobService/ArchiveJobs", Roles::OPERATOR),
     ("/muster.v1.JobService/GetQueue", Roles::READER),
     ("/muster.v1.JobService/SetQueue", Roles::ADMIN),
@@ -189,28 +216,28 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.PlacementService/PlanBalance", Roles::READER),
     ("/muster.v1.PlacementService/GetCapacity", Roles::READER),
     ("/muster.v1.PlacementService/ExportState", Roles::READER),
-    ("/muster.v1.QueryService/GetCluster", Roles::READER),
+    ("/muster.v1.QueryService/GetCluster", TEAM_READER),
     ("/muster.v1.QueryService/ListNodes", Roles::READER),
-    ("/muster.v1.QueryService/ListInstances", Roles::READER),
-    ("/muster.v1.QueryService/ListExports", Roles::READER),
-    ("/muster.v1.QueryService/ListGroups", Roles::READER),
-    ("/muster.v1.QueryService/ListNetworks", Roles::READER),
-    ("/muster.v1.QueryService/ListTags", Roles::READER),
+    ("/muster.v1.QueryService/ListInstances", TEAM_READER),
+    ("/muster.v1.QueryService/ListExports", TEAM_READER),
+    ("/muster.v1.QueryService/ListGroups", TEAM_READER),
+    ("/muster.v1.QueryService/ListNetworks", TEAM_READER),
+    ("/muster.v1.QueryService/ListTags", TEAM_READER),
     ("/muster.v1.QueryService/ListNodeHooks", Roles::READER),
     ("/muster.v1.QueryService/Explain", Roles::READER),
     ("/muster.v1.QueryService/Verify", Roles::READER),
-    ("/muster.v1.QueryService/ListNodeOses", Roles::READER),
-    ("/muster.v1.QueryService/ListPools", Roles::READER),
-    ("/muster.v1.SummaryService/SummarizeInstances", Roles::READER),
+    ("/muster.v1.QueryService/ListNodeOses", TEAM_READER),
+    ("/muster.v1.QueryService/ListPools", TEAM_READER),
+    ("/muster.v1.SummaryService/SummarizeInstances", TEAM_READER),
     ("/muster.v1.SummaryService/SummarizeNodes", Roles::READER),
-    ("/muster.v1.SummaryService/FindJobs", Roles::READER),
-    ("/muster.v1.SummaryService/FindExports", Roles::READER),
+    ("/muster.v1.SummaryService/FindJobs", TEAM_READER),
+    ("/muster.v1.SummaryService/FindExports", TEAM_READER),
     ("/muster.v1.ScheduleService/ListSchedules", Roles::READER),
     ("/muster.v1.QueryService/GetMetrics", Roles::READER),
-    ("/muster.v1.QueryService/WatchCluster", Roles::READER),
-    ("/muster.v1.QueryService/InstanceConsole", Roles::OPERATOR),
-    ("/muster.v1.QueryService/InstanceScreen", Roles::OPERATOR),
-    ("/muster.v1.QueryService/GetInstanceLog", Roles::OPERATOR),
+    ("/muster.v1.QueryService/WatchCluster", TEAM_READER),
+    ("/muster.v1.QueryService/InstanceConsole", TEAM_OPERATOR),
+    ("/muster.v1.QueryService/InstanceScreen", TEAM_OPERATOR),
+    ("/muster.v1.QueryService/GetInstanceLog", TEAM_OPERATOR),
     ("/muster.v1.BackupService/Backup", Roles::ADMIN),
     ("/muster.v1.BackupService/ExportKeys", Roles::ADMIN),
     ("/muster.v1.CommandService/RunCommand", Roles::ADMIN),
@@ -224,6 +251,16 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.HookRunsService/ListHookRuns", Roles::READER),
     ("/muster.v1.HookRunsService/ListHookCases", Roles::ADMIN),
     ("/muster.v1.HookRunsService/Rehearse", Roles::ADMIN),
+    ("/muster.v1.AccessService/GetCaller", Roles::CLIENT),
+    ("/muster.v1.AccessService/ListProjects", Roles::CLIENT),
+    ("/muster.v1.AccessService/ListAccess", Roles::CLIENT),
+    ("/muster.v1.AccessService/Logout", Roles::CLIENT),
+    ("/muster.v1.AccessService/EndSessions", Roles::ADMIN),
+    ("/muster.v1.AccessService/SearchAudit", Roles::ADMIN),
+    ("/muster.v1.LoginService/GetLoginMethods", Roles::READER),
+    ("/muster.v1.LoginService/BeginOidcLogin", Roles::READER),
+    ("/muster.v1.LoginService/Login", Roles::READER),
+    ("/muster.v1.LoginService/ReportLogin", Roles::READER),
     // Master daemons of master candidates, for each other.
     ("/muster.v1.MasterService/Exchange", Roles::MASTER),
     ("/muster.v1.MasterService/TakeCopy", Roles::MASTER),
@@ -279,6 +316,45 @@ pub const METHODS: &[(&str, Roles)] = &[
 pub fn roles_for(path: &str) -> Option<Roles> {
     static BY_PATH: LazyLock<HashMap<&str, Roles>> = LazyLock::new(|| METHODS.iter().copied().collect());
     BY_PATH.get(path).copied()
+}
+
+/// Whether a method is one that the elected master serves to clients, and authorizes by their grants.
+pub fn is_for_clients(path: &str) -> bool {
+    let is_of_leader = path.starts_with("/muster.v1.") && !path.starts_with("/muster.v1.MasterService/");
+    is_of_leader && roles_for(path).is_some_and(|it| it.contains(Role::Admin) && !it.contains(Role::None))
+}
+
+/// What people ask for by the methods that not every client may call.
+pub fn purpose(path: &str) -> Option<&'static str> {
+    Some(match path.strip_prefix("/muster.v1.")? {
+        "TokenService/CreateToken" => "creating a token",
+        "TokenService/ListPending" => "listing join requests",
+        "TokenService/RejectPending" => "rejecting a join request",
+        "OperationService/Submit" => "submitting an operation",
+        "JobService/CancelJob" => "canceling a job",
+        "JobService/RetryJob" => "retrying a job",
+        "JobService/ArchiveJobs" => "archiving jobs",
+        "JobFilterService/PutJobFilter" | "JobFilterService/DeleteJobFilter" => "changing the job filters",
+        "JobService/SetQueue" => "changing the job queue",
+        "WatcherService/SetWatcher" => "pausing or continuing the watcher",
+        "QueryService/InstanceConsole" => "opening an instance's console",
+        "QueryService/InstanceScreen" => "opening an instance's screen",
+        "QueryService/GetInstanceLog" => "reading an instance's console log",
+        "BackupService/Backup" => "backing up the cluster's configuration",
+        "BackupService/ExportKeys" => "exporting the cluster's keys",
+        "CommandService/RunCommand" => "running a command on nodes",
+        "CommandService/CopyFile" => "copying a file to nodes",
+        "ImageService/CheckImageName" | "ImageService/UploadImage" => "uploading an image",
+        "ImageService/DiscardUpload" => "discarding an upload",
+        "MasterService/TakeOver" => "making another host the master",
+        "HookSetService/SyncHookSet" => "syncing the hook set",
+        "HookRunsService/RunAgain" => "rerunning hooks",
+        "HookRunsService/ListHookCases" => "listing recorded hook environments",
+        "HookRunsService/Rehearse" => "rehearsing hooks on nodes",
+        "AccessService/EndSessions" => "ending a user's sessions",
+        "AccessService/SearchAudit" => "reading the audit trail",
+        _ => return None,
+    })
 }
 
 #[cfg(test)]

@@ -128,11 +128,11 @@ pub async fn serve_unix_among(
             ServerIo::new(stream, caller, None, &server, &connections)
         }
     };
-    serve(listener, prepare, routes, Arc::new(NoCertificates), open, shutdown).await
+    serve(listener, prepare, routes, Arc::new(NoCertificates(policy)), open, shutdown).await
 }
 
 /// On a unix socket nobody has a certificate.
-struct NoCertificates;
+struct NoCertificates(SocketPolicy);
 
 impl Admission for NoCertificates {
     fn admit(&self, _: &Certificate) -> Result<Role, NotAdmitted> {
@@ -141,6 +141,10 @@ impl Admission for NoCertificates {
 
     fn is_member(&self, _: IpAddr) -> bool {
         false
+    }
+
+    fn leaves_clients_to_routes(&self) -> bool {
+        self.0 == SocketPolicy::Master
     }
 }
 

@@ -41,6 +41,15 @@ pub enum SocketPolicy {
     Node,
 }
 
+/// What the kernel reported of a process when it connected, beyond its user.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct ProcessDetails {
+    pub groups: Vec<u32>,
+    pub login_uid: Option<u32>,
+    /// Whether it may make requests for its own users.
+    pub is_gateway: bool,
+}
+
 /// An error in creating a socket.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -135,13 +144,15 @@ pub(crate) async fn caller_of(stream: &UnixStream, policy: SocketPolicy) -> io::
     let (uid, gid, pid) = (credentials.uid(), credentials.gid(), credentials.pid());
     let own = rustix::process::geteuid().as_raw();
     let trusted = uid == 0 || uid == own;
+    let login_uid = pid.and_then(login_uid);
+    let mut groups = peer_groups(stream.as_raw_fd())?;
+    groups.push(gid);
     let (role, is_gateway) = match policy {
         SocketPolicy::Node if trusted => (Role::Master, false),
         SocketPolicy::Node => (Role::None, false),
         SocketPolicy::Master if trusted => (Role::Admin, true),
         SocketPolicy::Master => {
-            let mut groups = peer_groups(stream.as_raw_fd())?;
-            groups.push(gid);
+            let groups = groups.clone();
             // The group database may be a network service: not on a runtime thread.
             tokio::task::spawn_blocking(move || {
                 let role = role_by_groups(&groups, group_id(GROUP_OPERATOR)?, group_id(GROUP_READER)?);
@@ -151,7 +162,12 @@ pub(crate) async fn caller_of(stream: &UnixStream, policy: SocketPolicy) -> io::
             .await??
         }
     };
-    Ok(Caller::Unix { uid, gid, pid, role, is_gateway })
+    Ok(Caller::Unix { uid, gid, pid, role, details: ProcessDetails { groups, login_uid, is_gateway }.into() })
+}
+
+/// Reads the audit login UID, which PAM sets at the login and `sudo` leaves alone. A service has none.
+fn login_uid(pid: i32) -> Option<u32> {
+    fs::read_to_string(format!("/proc/{pid}/loginuid")).ok()?.parse().ok().filter(|uid| *uid != u32::MAX)
 }
 
 /// The role of a process in these groups; `None` for a group that doesn't exist on this host.

@@ -4,7 +4,7 @@ use std::{
     future::poll_fn,
     pin::{Pin, pin},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicUsize, Ordering},
     },
     task::{Context, Poll, ready},
@@ -14,7 +14,10 @@ use std::{
 use http::HeaderMap;
 use http_body::{Body as _, Frame};
 use muster_host::Pace;
-use tokio::{sync::Semaphore, time::timeout};
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    time::timeout,
+};
 use tonic::{Status, body::Body, codegen::Bytes};
 
 use super::list_items::ListItems;
@@ -40,11 +43,17 @@ const BURST: Duration = Duration::from_secs(8);
 /// Less than a client waits for the answer to a ping.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
+/// The memory for a connection with a token: enough to upload an image.
+const RAISED_BYTES_MAX: usize = 2 * MESSAGE_BYTES_MAX;
+/// The connections that get it at a time. Others keep a stranger's share, which is enough for ordinary calls.
+static RAISED: Semaphore = Semaphore::const_new(32);
+
 /// The resource usage of one caller.
 #[derive(Debug)]
 pub(super) struct Usage {
     bytes: AtomicUsize,
     bytes_max: usize,
+    raised: OnceLock<SemaphorePermit<'static>>,
     turns: Semaphore,
     pace: Pace,
 }
@@ -54,9 +63,16 @@ impl Usage {
         Arc::new(Self {
             bytes: AtomicUsize::new(0),
             bytes_max,
+            raised: OnceLock::new(),
             turns: Semaphore::new(TURNS),
             pace: Pace::new(BURST, WAIT_MAX),
         })
+    }
+
+    pub(super) fn raise(&self) {
+        if let Ok(permit) = RAISED.try_acquire() {
+            self.raised.get_or_init(|| permit);
+        }
     }
 
     /// Counts bytes that were read from one of the caller's connections.
@@ -100,7 +116,8 @@ impl Call {
 
     /// Counts more bytes. A single message may go beyond the limit, or no long list could ever be answered.
     fn hold(&self, bytes: usize) -> Result<(), Status> {
-        let Usage { bytes: used, bytes_max, .. } = &*self.usage;
+        let Usage { bytes: used, bytes_max, raised, .. } = &*self.usage;
+        let bytes_max = raised.get().map_or(bytes_max, |_| &RAISED_BYTES_MAX);
         if used.fetch_add(bytes, Ordering::Relaxed) >= *bytes_max {
             used.fetch_sub(bytes, Ordering::Relaxed);
             return Err(Status::resource_exhausted(format!(

@@ -1,7 +1,6 @@
 //! Explicit conversions for operations whose message differs from their core type.
 
 use muster_core::{
-    certificates::ClientRole,
     hooks::{DirectoryPolicy, HooksVersion},
     hypervisor::{HypervisorKind, is_interface},
     master_address::{MasterAddress, MasterIp},
@@ -230,9 +229,7 @@ impl Message for ClusterModify {
 impl Message for ClientCertificateSign {
     type Wire = v1::ClientCertificateSign;
     fn read(wire: v1::ClientCertificateSign) -> Result<Self, WireError> {
-        let role = fields::present("role", &wire.role)?;
-        let role = ClientRole::parse(role)
-            .ok_or_else(|| WireError::wrong("role", role, "expected reader, operator or admin"))?;
+        let role = Field::read("role", wire.role)?;
         if wire.csr_der.is_empty() {
             return Err(WireError::Missing { field: "csr_der" });
         }
@@ -244,6 +241,7 @@ impl Message for ClientCertificateSign {
             name: fields::client("name", &wire.name)?,
             role,
             is_gateway: wire.gateway,
+            project: Field::read("project", wire.project)?,
             csr_hex: muster_host::hex_of(&wire.csr_der),
         })
     }
@@ -254,6 +252,7 @@ impl Message for ClientCertificateSign {
             role: op.role.as_str().to_owned(),
             csr_der: muster_host::hex_bytes(&op.csr_hex).unwrap_or_default(),
             gateway: op.is_gateway,
+            project: op.project.write(),
         }
     }
 }

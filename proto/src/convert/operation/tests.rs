@@ -95,6 +95,7 @@ fn bad_input_is_named() {
             role: role.into(),
             csr_der,
             gateway: false,
+            project: None,
         })
     };
     check(sign("root", vec![0]), "role is not valid: \"root\": expected reader, operator or admin");
