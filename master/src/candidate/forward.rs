@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use muster_host::lock;
-use muster_proto::transport::{
-    FORWARDED, Forwarded, Gateway, Peer, no_master, not_a_candidate, not_the_master,
-};
+use muster_proto::transport::{no_master, not_a_candidate, not_the_master};
 use muster_replica::{Contact, Replica, State};
 use tokio::{
     runtime::Handle,
@@ -15,12 +13,10 @@ use tonic::{Status, body::Body, service::AxumBody, transport::Channel};
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 use tower::{Service, ServiceExt};
 
-use super::{
-    Candidate,
-    forwarded_response::{ForwardedResponse, MOVED},
-    wire,
-};
-use crate::candidate::local_users::{login_name, name_at_gateway};
+use super::{Candidate, interruptible::Interruptible, wire};
+use crate::candidate::origin::Origin;
+
+const MOVED: &str = "another host is the master now";
 
 /// Connections have so long to hear the end of what they wait for, before a daemon begins anew.
 pub(crate) const PARTING_LIMIT: Duration = Duration::from_millis(100);
@@ -83,23 +79,16 @@ impl Candidate {
         request: http::Request<AxumBody>,
         master: FoundMaster,
     ) -> http::Response<Body> {
-        let user = match request.extensions().get() {
-            Some(Peer::Unix { uid, role, .. }) => Some((login_name(*uid), *role)),
-            Some(Peer::Person { name, gateway: Gateway::User(uid), role, .. }) => {
-                Some((name_at_gateway(name, &login_name(*uid)), *role))
-            }
-            Some(
-                Peer::Tls { .. } | Peer::TlsAnonymous { .. } | Peer::Forwarded { .. } | Peer::Person { .. },
-            )
-            | None => None,
+        let origin = match Origin::of(&request, &self.name) {
+            Ok(origin) => origin,
+            Err(refusal) => return refusal.into_http(),
         };
-        let (Some((user, role)), Some(replica)) = (user, self.replica()) else {
+        let Some(replica) = self.replica() else {
             return self.not_here().into_http();
         };
         let FoundMaster { contact: leader, mut channel } = master;
-        let forwarded = Forwarded { role, user, node: self.name.to_string() };
         let mut request = request.map(Body::new);
-        request.headers_mut().insert(FORWARDED, forwarded.to_value());
+        origin.forward(request.headers_mut());
         let answer = async { channel.ready().await.ok()?.call(request).await.ok() };
         let answer = tokio::select! {
             answer = answer => answer,
@@ -109,7 +98,11 @@ impl Candidate {
             } => None,
         };
         let answer = answer.unwrap_or_else(|| Status::unavailable(MOVED).into_http());
-        answer.map(|body| ForwardedResponse::body(body, replaced(replica, leader)))
+        let moved = async {
+            replaced(replica, leader).await;
+            Status::unavailable(MOVED)
+        };
+        answer.map(|body| Interruptible::body(body, moved))
     }
 
     fn to_master(&self, leader: &Contact) -> Option<Channel> {

@@ -16,12 +16,13 @@
 
 pub(crate) mod active_routes;
 mod forward;
-mod forwarded_response;
+pub(crate) mod interruptible;
 mod key;
 pub(crate) mod local_users;
 mod members;
 mod new_group;
 pub(crate) mod node_membership;
+pub(crate) mod origin;
 mod service;
 pub(crate) mod standby;
 pub(crate) mod tcp_port;

@@ -4,7 +4,7 @@
 use std::{convert::Infallible, pin::Pin, sync::Arc, task, time::Duration};
 
 use muster_host::{error_chain, tasks, wall_clock_ms};
-use muster_proto::transport::{Gateway, Identity, Peer};
+use muster_proto::transport::{Identity, Peer};
 use tokio::time::{Instant, sleep};
 use tonic::{
     body::Body,
@@ -42,10 +42,7 @@ impl Standby {
     }
 
     async fn answer(self, request: http::Request<AxumBody>) -> http::Response<Body> {
-        let is_local = matches!(
-            request.extensions().get(),
-            Some(Peer::Unix { .. } | Peer::Person { gateway: Gateway::User(_), .. })
-        );
+        let is_local = matches!(request.extensions().get(), Some(Peer::Unix { .. }));
         if !is_local || self.candidate.state().members.is_empty() {
             return self.candidate.not_here().into_http();
         }

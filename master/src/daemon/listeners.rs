@@ -54,6 +54,10 @@ impl Admission for Admissions {
         self.candidate.is_member(address)
             || accepted.as_ref().is_some_and(|accepted| accepted.is_member(address))
     }
+
+    fn leaves_clients_to_routes(&self) -> bool {
+        true
+    }
 }
 
 pub(crate) struct Listeners {

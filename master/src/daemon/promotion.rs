@@ -110,6 +110,7 @@ impl Promotion<'_> {
             filters,
             next_job,
             alive_ms,
+            audit: optional_record(&records, keys::AUDIT)?,
         };
         let local = self.config.name.clone();
         let mut driver =
@@ -205,6 +206,7 @@ impl Promotion<'_> {
             watcher: Arc::new(Watcher::load(records)?),
             recovery: Arc::new(Recovery::load(records)?),
             backups: Arc::default(),
+            sessions: crate::leader::sessions::Sessions::load(records)?,
             allocator_dir: self.config.allocator_dir.clone(),
             image_fetches: Default::default(),
             port: self.doors.port.clone(),
@@ -279,6 +281,11 @@ fn node_settings(config: &Config, view: &Arc<View>, host_facts: &Arc<HostFactsSt
     Settings {
         local: config.name.clone(),
         local_socket: config.run_dir.join("node.sock"),
+        local_hook_roots: vec![
+            config.hooks_dir.clone(),
+            config.node_dir().join("hooks_dir"),
+            config.hook_sets_dir().join("current"),
+        ],
         limits: Limits::default(),
         view: view.clone(),
         host_told: {

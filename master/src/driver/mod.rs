@@ -7,12 +7,14 @@
 //! | modules | contents |
 //! |---|---|
 //! | `submit`, `follow_up` | creation of jobs, for clients and for other jobs' commits |
+//! | `audit` | the audit trail's entries, which are committed with what they record |
 //! | `queue` | draining, pausing and archiving |
 //! | `queue_rules` | the prediction of whether a job would be refused or held |
 //! | [`view`], [`hook_progress`] | the committed state and the hook progress that clients read |
 //! | `job_log`, `metrics` | job log lines, the files in `last/`, and counters |
 //! | [`failpoint`] | crash injection for tests |
 
+mod audit;
 pub mod failpoint;
 mod follow_up;
 pub mod hook_progress;
@@ -35,6 +37,7 @@ use std::{
 };
 
 use muster_core::{
+    access::Caller,
     edit::ConfigPart,
     engine::{
         Backlog, BacklogPart, Effect, Engine, Input, Job, JobBrief, JobFilter, Now, Stage, Stored, WaitReason,
@@ -47,7 +50,11 @@ use uuid::Uuid;
 
 use crate::{
     driver::failpoint::{Failpoints, place},
-    store::{Batch, Store, StoreError, backlog_records, encode, keys, records_of},
+    store::{
+        Batch, Store, StoreError,
+        audit::{Counts, Entry, Ring},
+        backlog_records, encode, keys, records_of,
+    },
 };
 
 /// The driver's source of time.
@@ -91,7 +98,7 @@ pub enum Command {
     /// A user wants a deferred job's scripts to run again now.
     RetryJob {
         job: u64,
-        user: String,
+        caller: Box<Caller>,
         reply: CancelReply,
     },
     /// A job's script wants to wait for a job's end.
@@ -113,6 +120,8 @@ pub enum Command {
     Write(Batch, WriteReply),
     /// What waiting jobs wait for.
     Waiting(WaitingReply),
+    /// Adds an entry to the audit trail.
+    Audit(Ring, Box<Entry>, WriteReply),
 }
 
 /// The actions that the shell performs after a flush, in order.
@@ -160,6 +169,7 @@ pub struct Loaded {
     pub next_job: u64,
     /// When a master was last seen to run, by the wall clock.
     pub alive_ms: u64,
+    pub audit: Counts,
 }
 
 /// The loop that feeds commands to the engine and commits its changes.
@@ -180,13 +190,16 @@ pub struct Driver<S, C, I> {
     changed_config: BTreeSet<ConfigPart>,
     changed_backlog: BTreeSet<BacklogPart>,
     writes: Batch,
+    audit: Counts,
+    audit_entries: Vec<(Ring, Entry)>,
     released: Released,
 }
 
 impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
     /// A driver over what the store holds; what was going goes on with the first flush.
     pub fn new(local: NodeName, loaded: Loaded, store: S, clock: C, ids: I, failpoints: Failpoints) -> Self {
-        let Loaded { cluster, jobs, finished, backlog, hosts, queue, filters, next_job, alive_ms } = loaded;
+        let Loaded { cluster, jobs, finished, backlog, hosts, queue, filters, next_job, alive_ms, audit } =
+            loaded;
         let named = jobs.iter().map(|job| (&job.submission.user, &job.submission.request_id, job.id()));
         let named =
             Vec::from_iter(named.chain(finished.iter().map(|job| (&job.user, &job.request_id, job.id))));
@@ -211,6 +224,8 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             changed_config: BTreeSet::new(),
             changed_backlog: BTreeSet::new(),
             writes: Batch::default(),
+            audit,
+            audit_entries: Vec::new(),
             released: Released::default(),
         };
         driver.take(output);
@@ -228,7 +243,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             Command::Input(input) => self.input(input),
             Command::Submit(request, reply) => self.submit(*request, reply),
             Command::Cancel(job, kill, reply) => self.cancel(job, kill, reply),
-            Command::RetryJob { job, user, reply } => self.retry_job(job, user, reply),
+            Command::RetryJob { job, caller, reply } => self.retry_job(job, caller, reply),
             Command::Follow { parent, job, reply } => {
                 let answer = self.follow(parent, job);
                 self.released.replies.push(Box::new(move || reply(answer)));
@@ -248,6 +263,10 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             }
             Command::Write(batch, reply) => {
                 self.writes.extend(batch);
+                self.released.replies.push(reply);
+            }
+            Command::Audit(ring, entry, reply) => {
+                self.audit_entries.push((ring, *entry));
                 self.released.replies.push(reply);
             }
             Command::Waiting(reply) => {
@@ -270,6 +289,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         let backlog = std::mem::take(&mut self.changed_backlog);
         batch.extend(backlog_records(self.engine.backlog(), &backlog));
         batch.extend(records_of(self.engine.cluster(), &config));
+        self.write_audit(&mut batch);
         if !batch.is_empty() {
             self.pass(&jobs, !config.is_empty(), "before");
             let began = self.clock.now().mono_ms;
@@ -342,6 +362,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
     }
 
     fn take(&mut self, output: muster_core::engine::Output) {
+        self.audit_jobs(&output.changes.ended);
         self.changed_jobs.extend(output.changes.jobs);
         self.changed_config.extend(output.changes.config);
         self.changed_backlog.extend(output.changes.backlog);
@@ -352,12 +373,12 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         }
     }
 
-    fn retry_job(&mut self, job: u64, user: String, reply: CancelReply) {
+    fn retry_job(&mut self, job: u64, caller: Box<Caller>, reply: CancelReply) {
         let answer = match (self.engine.knows(job), self.engine.retry_refused(job)) {
             (false, _) => Err(format!("there is no job {job}")),
             (true, Some(why)) => Err(why),
             (true, None) => {
-                self.input(Input::RetryJob { job, user });
+                self.input(Input::RetryJob { job, caller });
                 Ok(format!("job {job} is being retried"))
             }
         };

@@ -81,7 +81,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         let mut facts = QueueFacts {
             state: self.queue,
             // The whole records of jobs that are still listed lie there too.
-            archived: self.store.archived_count().saturating_sub(count(finished)),
+            archived: self.store.archived_count().saturating_sub(count(finished) + self.audit.stored()),
             ended: finished,
             waiting_max: QUEUED_MAX,
             running_max: RUNNING_MAX,

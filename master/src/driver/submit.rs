@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use muster_core::{
+    access::{Caller, ProjectRef},
     engine::{Dependency, Ending, Input, Job, JobBrief, Priority, Submission, SubmitError},
     model::Cluster,
     ops::{Findings, Op, Repair, SubmitContext},
@@ -13,11 +14,17 @@ use uuid::Uuid;
 use super::{Clock, Driver, Ids, SubmitReply};
 use crate::store::{Store, decode, keys};
 
+/// Unfinished jobs of the confined callers of one project.
+const TEAM_JOBS_MAX: usize = 200;
+
 /// A request to do an operation.
 #[derive(Debug)]
 pub struct Request {
     pub op: Op,
     pub user: String,
+    pub caller: Caller,
+    /// See [`muster_core::ops::Authorized::confined_to`].
+    pub confined_to: Option<ProjectRef>,
     pub reason: String,
     /// Checks only.
     pub dry_run: bool,
@@ -44,11 +51,13 @@ pub struct Request {
 }
 
 impl Request {
-    /// A request with nothing but an operation and who asks for it.
+    /// Returns a request of the cluster itself.
     pub fn new(op: Op, user: &str) -> Self {
         Request {
             op,
             user: user.to_owned(),
+            caller: Caller::system(user),
+            confined_to: None,
             reason: String::new(),
             dry_run: false,
             request_id: String::new(),
@@ -71,6 +80,11 @@ pub enum SubmitRefusal {
     /// The queue is full.
     #[error(transparent)]
     Full(#[from] SubmitError),
+    /// One team must not fill the queue for all.
+    #[error(
+        "the members of project {0} already have {TEAM_JOBS_MAX} unfinished jobs: wait until some have finished"
+    )]
+    ProjectFull(String),
     /// The queue is drained.
     #[error(
         "the queue is drained and accepts no jobs: to accept jobs again, run `gnt-cluster queue undrain`"
@@ -125,6 +139,14 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
 
     fn take_submission(&mut self, request: Request) -> Result<u64, SubmitRefusal> {
         self.engine.admit(request.is_by_admin)?;
+        if let Some(project) = &request.confined_to {
+            let active = self.engine.jobs().filter(|job| !job.over()).map(|job| &job.submission.context);
+            if active.filter(|it| it.is_confined && it.project == request.confined_to).count()
+                >= TEAM_JOBS_MAX
+            {
+                return Err(SubmitRefusal::ProjectFull(project.name.to_string()));
+            }
+        }
         if self.queue.drained {
             return Err(SubmitRefusal::Drained);
         }
@@ -143,6 +165,9 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             awaits_admission: true,
             request_digest: request.request_digest,
             copy_bandwidth: request.copy_bandwidth,
+            caller: Some(request.caller.into()),
+            is_confined: request.confined_to.is_some(),
+            project: request.confined_to,
             ..SubmitContext::default()
         };
         let context = request.findings.into_iter().fold(context, SubmitContext::admitted);

@@ -181,6 +181,7 @@ impl ClusterHandle {
         let nodes = NodeRegistry::new(crate::nodes::Settings {
             local: muster_core::names::NodeName::parse("node1").unwrap(),
             local_socket: "/nonexistent".into(),
+            local_hook_roots: Vec::new(),
             limits: Default::default(),
             view: view.clone(),
             host_told: Arc::new(|_, _| {}),

@@ -40,7 +40,11 @@ pub(crate) fn job(
         reason: format!("{} is no longer the master", cluster.master),
         dry_run: false,
         request_id: String::new(),
-        context: SubmitContext { now_ms, ..SubmitContext::default() },
+        context: SubmitContext {
+            now_ms,
+            caller: Some(muster_core::access::Caller::system(USER).into()),
+            ..SubmitContext::default()
+        },
         depends: Vec::new(),
         priority: Priority::default(),
         parent: None,

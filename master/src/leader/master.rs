@@ -117,6 +117,7 @@ impl Master {
             backup_schedules: Default::default(),
             transition: None,
             unconfirmed: Default::default(),
+            access: Default::default(),
         })))
     }
 }

@@ -38,6 +38,7 @@ pub(crate) mod pools;
 pub(crate) mod reconcile;
 pub mod recovery;
 pub(crate) mod roll;
+pub(crate) mod sessions;
 pub(crate) mod state;
 pub(crate) mod stray_guests;
 pub(crate) mod watcher;

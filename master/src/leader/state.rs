@@ -52,6 +52,7 @@ pub(crate) struct LeaderState {
     pub(crate) advertised_ip: Option<IpAddr>,
     /// Held while own certificates are made: of two at once the later one has the newest keys.
     pub(crate) renewing: Mutex<()>,
+    pub(crate) sessions: super::sessions::Sessions,
 }
 
 impl LeaderState {

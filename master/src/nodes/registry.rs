@@ -154,6 +154,17 @@ impl NodeRegistry {
         self.inner.local.clone()
     }
 
+    /// Tells whether this host may have scripts in a hook directory. It reads the disk, so it needs no node daemon.
+    pub async fn has_local_scripts(&self, directory: &str) -> bool {
+        let roots = &self.inner.shared.settings.local_hook_roots;
+        let paths: Vec<_> = roots.iter().map(|root| root.join(directory)).collect();
+        let is_empty = move || {
+            let mut scans = paths.iter().map(|path| muster_host::hook_scan::scan_both(path, None));
+            scans.all(|scan| scan.is_ok_and(|found| found.scripts.is_empty()))
+        };
+        !tokio::task::spawn_blocking(is_empty).await.unwrap_or(false)
+    }
+
     /// A member that is not offline.
     ///
     /// # Errors

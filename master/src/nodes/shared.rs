@@ -31,6 +31,8 @@ pub struct Settings {
     /// The node on this master's own host.
     pub local: NodeName,
     pub local_socket: PathBuf,
+    /// The places of that node's scripts: the default `hooks_dir`, its link to the real one, and its hook set.
+    pub local_hook_roots: Vec<PathBuf>,
     pub limits: Limits,
     /// What nodes are told of jobs, guests and the cluster.
     pub view: Arc<View>,
@@ -147,6 +149,7 @@ impl Shared {
             | ConfigPart::Network(_)
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
+            | ConfigPart::Access(_)
             | ConfigPart::Pools
             | ConfigPart::BackupSchedules
             | ConfigPart::Transition

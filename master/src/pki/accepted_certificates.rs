@@ -157,6 +157,7 @@ impl AcceptedCertificates {
                 | ConfigPart::Network(_)
                 | ConfigPart::ClusterTags
                 | ConfigPart::Roll
+                | ConfigPart::Access(_)
                 | ConfigPart::Pools
                 | ConfigPart::BackupSchedules
                 | ConfigPart::Transition
@@ -185,6 +186,7 @@ impl AcceptedCertificates {
                     | ConfigPart::Network(_)
                     | ConfigPart::ClusterTags
                     | ConfigPart::Roll
+                    | ConfigPart::Access(_)
                     | ConfigPart::Pools
                     | ConfigPart::BackupSchedules
                     | ConfigPart::Transition

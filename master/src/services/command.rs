@@ -8,10 +8,7 @@ use muster_core::{
     model::{Cluster, Node},
     node_access::{FilePath, NodeAccessError},
 };
-use muster_proto::{
-    transport::Peer,
-    v1::{self, command_service_server::CommandService, copy_file_part::Part},
-};
+use muster_proto::v1::{self, command_service_server::CommandService, copy_file_part::Part};
 use tokio::{
     sync::{Semaphore, SemaphorePermit, mpsc},
     time::timeout,
@@ -20,8 +17,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{caller, query::nodes_named};
+use super::query::nodes_named;
 use crate::{
+    access::Call,
     leader::cluster_handle::ClusterHandle,
     nodes::{NodeClient, SentFile},
 };
@@ -55,11 +53,7 @@ fn place() -> Result<SemaphorePermit<'static>, Status> {
     })
 }
 
-impl Commands {
-    fn user(&self, peer: &Peer) -> String {
-        caller::user(peer, &self.0.view)
-    }
-}
+impl Commands {}
 
 /// The nodes that are meant: those named, or all that are not offline.
 fn wanted(cluster: &Cluster, names: &[String]) -> Result<Vec<Node>, Status> {
@@ -88,8 +82,13 @@ impl CommandService for Commands {
         &self,
         request: Request<v1::RunCommandRequest>,
     ) -> Result<Response<Results>, Status> {
-        let user = self.user(Peer::of(&request)?);
+        let call = Call::of(&request)?;
+        let user = call.user();
         let v1::RunCommandRequest { nodes, argv, timeout_ms } = request.into_inner();
+        // Not the arguments, which may be secrets.
+        call.audit(|it| {
+            (it.target, it.detail) = (nodes.join(","), argv.first().cloned().unwrap_or_default())
+        });
         let cluster = self.0.cluster()?;
         self.0.confirm().await?;
         let limit = command_limit(timeout_ms)?;
@@ -137,11 +136,13 @@ impl CommandService for Commands {
         &self,
         request: Request<Streaming<v1::CopyFilePart>>,
     ) -> Result<Response<v1::CopyFileResponse>, Status> {
-        let user = self.user(Peer::of(&request)?);
+        let call = Call::of(&request)?;
+        let user = call.user();
         let mut parts = request.into_inner();
         let no_start = || Status::invalid_argument("the first message must describe the file");
         let Some(Part::Start(start)) = next_part(&mut parts).await? else { return Err(no_start()) };
         let file = start.file.ok_or_else(no_start)?;
+        call.audit(|it| it.target.clone_from(&file.path));
         let cluster = self.0.cluster()?;
         self.0.confirm().await?;
         let path = file.path.parse::<FilePath>();

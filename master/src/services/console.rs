@@ -3,10 +3,10 @@
 
 mod read_ahead;
 
-use std::{pin::Pin, time::Duration};
+use std::{pin::Pin, sync::Arc, time::Duration};
 
 use futures::{Stream, StreamExt, stream};
-use muster_core::{model::Instance, names::NodeName};
+use muster_core::{access::Need, certificates::ClientRole::Operator, model::Instance, names::NodeName};
 use muster_proto::v1::{self, instance_console_input::Input};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
@@ -17,6 +17,7 @@ use tonic::{Code, Status, Streaming};
 use self::read_ahead::read_ahead;
 use super::query::{instances_named, nodes_named};
 use crate::{
+    access::{Call, denied},
     leader::cluster_handle::ClusterHandle,
     nodes::{CallError, NodeClient},
 };
@@ -37,36 +38,39 @@ pub(super) type Output = Pin<Box<dyn Stream<Item = Result<v1::ConsoleOutput, Sta
 /// Opens the serial console that the client's first message names.
 pub(super) async fn open(
     handle: &ClusterHandle,
+    call: &Arc<Call>,
     mut inputs: Streaming<v1::InstanceConsoleInput>,
 ) -> Result<Output, Status> {
     let permit = CONSOLES.try_acquire().map_err(|_| too_many(CONSOLES_MAX, "consoles"))?;
-    let (instance, node) = target(handle, &mut inputs).await?;
-    let output = node.console(instance.uuid, typed(inputs)).await;
+    let (instance, node) = target(handle, call, "console", &mut inputs).await?;
+    let output = node.console(instance.uuid, typed(inputs).take_until(revoked(call, &instance))).await;
     let output = output.map_err(|error| refused(&instance, &instance.primary, error))?;
-    tracing::info!(instance = %instance.name, node = %instance.primary, "opened a console");
-    Ok(relay(handle, output, permit))
+    tracing::info!(user = call.user(), instance = %instance.name, node = %instance.primary, "opened a console");
+    Ok(relay(handle, output, revoked(call, &instance), permit))
 }
 
 /// Opens the screen that the client's first message names.
 pub(super) async fn open_screen(
     handle: &ClusterHandle,
+    call: &Arc<Call>,
     mut inputs: Streaming<v1::InstanceConsoleInput>,
 ) -> Result<Output, Status> {
     let permit = SCREENS.try_acquire().map_err(|_| too_many(SCREENS_MAX, "screens"))?;
-    let (instance, node) = target(handle, &mut inputs).await?;
-    let output = node.screen(instance.uuid, typed(inputs)).await;
+    let (instance, node) = target(handle, call, "screen", &mut inputs).await?;
+    let output = node.screen(instance.uuid, typed(inputs).take_until(revoked(call, &instance))).await;
     let output = output.map_err(|error| refused(&instance, &instance.primary, error))?;
-    tracing::info!(instance = %instance.name, node = %instance.primary, "opened a screen");
-    Ok(relay(handle, read_ahead(output), permit))
+    tracing::info!(user = call.user(), instance = %instance.name, node = %instance.primary, "opened a screen");
+    Ok(relay(handle, read_ahead(output), revoked(call, &instance), permit))
 }
 
 /// Reads an instance's logs on the requested node, or else on its primary.
 pub(super) async fn log(
     handle: &ClusterHandle,
+    call: &Call,
     request: v1::GetInstanceLogRequest,
 ) -> Result<v1::GuestLog, Status> {
     let cluster = handle.cluster()?;
-    let instance = instances_named(&cluster, &[request.instance])?.remove(0);
+    let instance = &allowed(handle, call, request.instance, "log").await?;
     let name = request.node.unwrap_or_else(|| instance.primary.to_string());
     let node = nodes_named(&cluster, &[name])?.remove(0);
     if node.offline || node.hooks_only {
@@ -80,6 +84,36 @@ pub(super) async fn log(
     Ok(v1::GuestLog { node: node.name.to_string(), ..log })
 }
 
+/// Returns the named instance, if first the caller's grants and then the site's hooks allow access to its guest.
+async fn allowed(
+    handle: &ClusterHandle,
+    call: &Call,
+    name: String,
+    kind: &'static str,
+) -> Result<Instance, Status> {
+    call.audit(|it| it.target.clone_from(&name));
+    let visible = call.cluster()?;
+    let instance = instances_named(&visible, &[name])?.remove(0);
+    call.audit(|it| {
+        (it.target, it.project) =
+            (instance.name.to_string(), visible.project_name(instance.project).to_owned())
+    });
+    let role = call
+        .who
+        .require(Need::Project(instance.project, Operator), &format!("the {kind} of {}", instance.name));
+    let caller = muster_core::access::Caller { role: Some(role.map_err(denied)?), ..call.who.caller.clone() };
+    crate::access::console_hooks::ask(handle, &*handle.cluster()?, instance, &caller, kind).await?;
+    Ok(instance.clone())
+}
+
+/// Also notices that the instance has moved to another project. Input and output each have their own, because a client
+/// that reads nothing could otherwise go on typing.
+fn revoked(call: &Arc<Call>, instance: &Instance) -> impl Future<Output = Status> + Send + use<> {
+    let (name, rights) = (instance.name.clone(), call.who.rights.clone());
+    call.clone()
+        .revoked(move |cluster| rights.allow(cluster.instances.get(&name).map(|it| it.project), Operator))
+}
+
 fn too_many(count: usize, streams: &str) -> Status {
     Status::resource_exhausted(format!("{count} {streams} are already open; try again later"))
 }
@@ -87,6 +121,8 @@ fn too_many(count: usize, streams: &str) -> Status {
 /// Reads the client's first message, and returns the instance that it names with the client of its primary node.
 async fn target(
     handle: &ClusterHandle,
+    call: &Call,
+    kind: &'static str,
     inputs: &mut Streaming<v1::InstanceConsoleInput>,
 ) -> Result<(Instance, NodeClient), Status> {
     let first = timeout(FIRST_LIMIT, inputs.message()).await;
@@ -95,7 +131,7 @@ async fn target(
         return Err(Status::invalid_argument("the first message must name the instance"));
     };
     let cluster = handle.cluster()?;
-    let instance = instances_named(&cluster, &[name])?.remove(0);
+    let instance = &allowed(handle, call, name, kind).await?;
     if cluster.nodes.get(&instance.primary).is_some_and(|node| node.offline) {
         let text = format!("the primary node {} of {} is marked offline", instance.primary, instance.name);
         return Err(Status::failed_precondition(text));
@@ -104,12 +140,16 @@ async fn target(
     Ok((instance.clone(), node.map_err(|error| refused(instance, &instance.primary, error))?))
 }
 
-/// Passes a node's output on until it ends or the master stops.
+/// Passes a node's output on until it ends, the caller loses its access or the master stops.
 fn relay(
     handle: &ClusterHandle,
     output: impl Stream<Item = Result<v1::ConsoleOutput, Status>> + Send + 'static,
+    revoked: impl Future<Output = Status> + Send + 'static,
     permit: SemaphorePermit<'static>,
 ) -> Output {
+    let ended = output.map(Some).chain(stream::iter([None]));
+    let output = stream::select(stream::once(revoked).map(|why| Some(Err(why))), ended)
+        .scan((), |(), item| std::future::ready(item));
     let stopped = handle.stop.clone().cancelled_owned();
     Box::pin(output.take_until(stopped).map(held_by(permit)))
 }

@@ -5,6 +5,8 @@
 use std::collections::BTreeMap;
 
 use muster_core::{
+    access::Need,
+    certificates::ClientRole,
     explain::{ExplainRequest, Explanation, explain as explained},
     hooks::{
         Env, HookPhase, HookPolicy, OPERATION_VARIABLE, OwnLimits, SCRIPT_PATH, VARIABLE_PREFIX,
@@ -12,7 +14,7 @@ use muster_core::{
     },
     model::Cluster,
     names::NodeName,
-    ops::{AFTER_VARIABLES, GLOBAL_PREFIX, Op, Refusal, cluster_for},
+    ops::{AFTER_VARIABLES, Authorized, GLOBAL_PREFIX, Op, Refusal, cluster_for},
 };
 use muster_host::wall_clock_ms;
 use muster_proto::{
@@ -21,13 +23,15 @@ use muster_proto::{
         hooks::version_to_wire,
         operation::{Submit, submit},
     },
-    transport::Peer,
     v1,
 };
 use tonic::Status;
 
-use super::{caller, query::node_hooks};
-use crate::leader::{admission::repair, cluster_handle::ClusterHandle, master::Master};
+use super::query::node_hooks;
+use crate::{
+    access::{Call, authenticate::suppose, denied},
+    leader::{admission::repair, cluster_handle::ClusterHandle, master::Master},
+};
 
 /// Stands for what only the job knows, when it is done.
 const AFTER_PLACEHOLDER: &str = "<known after the operation>";
@@ -37,20 +41,19 @@ const FILE_PLACEHOLDER: &str = "<a temporary file>";
 /// Answers from the present configuration, and asks each node of the operation's sets once, side by side.
 pub(super) async fn explain(
     master: &Master,
-    peer: &Peer,
+    call: &Call,
     request: v1::ExplainRequest,
 ) -> Result<v1::ExplainResponse, Status> {
     let handle = &master.term.handle;
     let new_master = request.new_master.map(|name| fields::node("new_master", &name)).transpose()?;
-    let local = new_master.clone().unwrap_or_else(|| caller::host(peer, &master.config.name));
+    let local = new_master.clone().unwrap_or_else(|| call.host(&master.config.name));
     let (operation, reason, dry_run) = (request.operation, request.reason, request.dry_run);
     // Read as a submission is, so that what would be refused there is refused here in the same words.
     let submission = v1::SubmitRequest { operation, reason, dry_run, ..v1::SubmitRequest::default() };
     let Submit { mut op, reason, dry_run, .. } = submit(submission, &local)?;
     let committed = handle.view.cluster();
-    if let Some(cluster) = &committed {
-        op.write_out_names(cluster);
-    }
+    let Authorized { caller, confined_to } =
+        submitter(call, request.as_caller, committed.as_deref(), &mut op)?;
     if new_master.is_some() && !matches!(op, Op::MasterFailover(_)) {
         return Err(Status::invalid_argument("only a master failover has a new master"));
     }
@@ -80,7 +83,9 @@ pub(super) async fn explain(
         undone: &undone,
         repair: repair.as_ref(),
         hosts: Some(&master.term.hosts()),
-        user: &caller::user(peer, &handle.view),
+        user: &caller.job_user(),
+        caller: Some(&caller),
+        is_confined: confined_to.is_some(),
         reason: &reason,
         dry_run,
         now_ms: wall_clock_ms(),
@@ -98,6 +103,23 @@ pub(super) async fn explain(
         add_global(&mut answer.phases, own, &found);
     }
     Ok(answer)
+}
+
+/// Returns for whom it is explained, and completes its names. Only a supposed caller needs the right to submit it.
+fn submitter(
+    call: &Call,
+    supposed: Option<v1::Caller>,
+    cluster: Option<&Cluster>,
+    op: &mut Op,
+) -> Result<Authorized, Status> {
+    let Some(supposed) = supposed else {
+        cluster.into_iter().for_each(|cluster| op.write_out_names(cluster));
+        return Ok(Authorized { caller: call.who.caller.clone(), confined_to: None });
+    };
+    call.who.require(Need::Cluster(ClientRole::Admin), "explaining for another caller").map_err(denied)?;
+    let who = suppose(cluster.ok_or_else(muster_proto::transport::no_cluster)?, supposed)?;
+    op.authorize(cluster, &who)
+        .map_err(|why| Status::failed_precondition(format!("refused before any hook: {why}")))
 }
 
 fn refused(why: Refusal) -> Status {

@@ -13,7 +13,7 @@ use muster_core::{
     names::{NodeName, nearest},
 };
 use muster_host::{Pace, error_chain};
-use muster_proto::{convert::hook_runs::history_filter, transport::Role, v1};
+use muster_proto::{convert::hook_runs::history_filter, v1};
 use tokio::{sync::Semaphore, time::sleep};
 use tonic::Status;
 
@@ -44,11 +44,11 @@ static OTHERS_PACE: Pace =
 pub(super) async fn search(
     handle: ClusterHandle,
     store: PathBuf,
-    role: Role,
+    call: &crate::access::Call,
     request: v1::ListHookRunsRequest,
 ) -> Result<v1::ListHookRunsResponse, Status> {
     let search = async move { search_now(&handle, store, request).await };
-    if role.is_admin() {
+    if call.is_admin() {
         return in_turn(&ADMINS, search).await?;
     }
     let paced = async {

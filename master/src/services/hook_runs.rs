@@ -9,10 +9,7 @@ use muster_core::{
     hooks::HookPhase,
     model::Node,
 };
-use muster_proto::{
-    transport::Peer,
-    v1::{self, hook_runs_service_server::HookRunsService, run_again_event::Event},
-};
+use muster_proto::v1::{self, hook_runs_service_server::HookRunsService, run_again_event::Event};
 use tokio::{
     sync::{SemaphorePermit, mpsc},
     task::spawn_blocking,
@@ -22,8 +19,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
-use super::{caller, command::PLACES, history, hook_cases, query::nodes_named, rehearse};
+use super::{command::PLACES, history, hook_cases, query::nodes_named, rehearse};
 use crate::{
+    access::Call,
     leader::cluster_handle::ClusterHandle,
     nodes::{CallError, NodeClient, RunHooks},
 };
@@ -50,8 +48,10 @@ impl HookRunsService for HookRuns {
     type RunAgainStream = Events;
 
     async fn run_again(&self, request: Request<v1::RunAgainRequest>) -> Result<Response<Events>, Status> {
-        let user = caller::user(Peer::of(&request)?, &self.handle.view);
+        let call = Call::of(&request)?;
+        let user = call.user();
         let v1::RunAgainRequest { node, directory, script, job_id } = request.into_inner();
+        call.audit(|it| (it.target, it.detail) = (node.clone(), format!("{directory}/{script}")));
         let cluster = self.handle.cluster()?;
         self.handle.confirm().await?;
         if script.is_empty() || script.contains('/') {
@@ -88,9 +88,9 @@ impl HookRunsService for HookRuns {
         &self,
         request: Request<v1::ListHookRunsRequest>,
     ) -> Result<Response<v1::ListHookRunsResponse>, Status> {
-        let role = Peer::of(&request)?.role();
+        let call = Call::of(&request)?;
         let answer =
-            history::search(self.handle.clone(), self.store.clone(), role, request.into_inner()).await?;
+            history::search(self.handle.clone(), self.store.clone(), &call, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 
@@ -111,7 +111,7 @@ impl HookRunsService for HookRuns {
         &self,
         request: Request<Streaming<v1::RehearseInput>>,
     ) -> Result<Response<Self::RehearseStream>, Status> {
-        let user = caller::user(Peer::of(&request)?, &self.handle.view);
+        let user = Call::of(&request)?.user();
         Ok(Response::new(rehearse::open(&self.handle, user, request.into_inner()).await?))
     }
 }

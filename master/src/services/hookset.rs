@@ -4,10 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use muster_core::{hooks::Digest, model::Cluster, names::NodeName};
 use muster_host::error_chain;
-use muster_proto::{
-    transport::Peer,
-    v1::{self, hook_set_service_server::HookSetService, sync_hook_set_event::Event},
-};
+use muster_proto::v1::{self, hook_set_service_server::HookSetService, sync_hook_set_event::Event};
 use tokio::{
     sync::{Semaphore, mpsc},
     time::{MissedTickBehavior, interval},
@@ -15,8 +12,11 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{caller, permits::in_turn, query::nodes_named};
-use crate::leader::hookset::{Changes, HookSets, SyncFailure, SyncRequest, diff, sync};
+use super::{permits::in_turn, query::nodes_named};
+use crate::{
+    access::Call,
+    leader::hookset::{Changes, HookSets, SyncFailure, SyncRequest, diff, sync},
+};
 
 /// The caller hears of a sync at least this often.
 const GOING_INTERVAL: Duration = Duration::from_secs(5);
@@ -42,7 +42,8 @@ impl HookSetService for HookSetsGrpc {
     ) -> Result<Response<Self::SyncHookSetStream>, Status> {
         let sets = self.0.clone();
         sets.handle.confirm().await?;
-        let user = caller::user(&Peer::of(&request)?.clone(), &sets.handle.view);
+        let call = Call::of(&request)?;
+        let user = call.user();
         let request = request.into_inner();
         let nodes = node_names(&*sets.handle.cluster()?, &request.nodes)?;
         let digest = request.digest.as_deref().map(str::parse::<Digest>).transpose();
@@ -50,6 +51,7 @@ impl HookSetService for HookSetsGrpc {
             nodes: (!nodes.is_empty()).then_some(nodes),
             full: request.full,
             only_new: false,
+            caller: call.who.caller.clone(),
             only_read: request.only_read,
             digest: digest.map_err(|error| Status::invalid_argument(error.to_string()))?,
             user,

@@ -2,19 +2,23 @@
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
-use futures::Stream;
-use muster_core::engine::{Job, JobBrief, WaitReason};
+use futures::{Stream, StreamExt};
+use muster_core::{
+    access::Need,
+    certificates::ClientRole,
+    engine::{Job, JobBrief, WaitReason},
+};
 use muster_proto::{
     convert::job as convert,
-    transport::Peer,
     v1::{self, job_event::Event, job_service_server::JobService},
 };
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::caller;
+use super::job_access::{check_control, check_visible, concealed, concealed_event, listed, unknown};
 use crate::{
+    access::{Call, denied},
     driver::{ArchiveWhich, Command, QueueChange, QueueFacts, Waiting, view::JobView},
     leader::cluster_handle::ClusterHandle,
 };
@@ -37,9 +41,11 @@ pub(super) enum Scope {
 /// Lists the jobs that pass a filter, by ID.
 pub(super) async fn list(
     handle: &ClusterHandle,
+    call: &Call,
     scope: Scope,
     is_wanted: impl Fn(&JobBrief) -> bool,
 ) -> Result<v1::ListJobsResponse, Status> {
+    let is_wanted = |job: &JobBrief| call.sees_job(job) && is_wanted(job);
     let waiting = handle.ask(Command::Waiting).await?;
     // In this order: a job that is finished meanwhile is in one of them at least.
     let mut present = handle.view.jobs();
@@ -51,7 +57,7 @@ pub(super) async fn list(
         ..convert::job_brief(&view.job, reason(&view.job, &waiting), cluster.as_deref())
     });
     let finished = finished.iter().filter(|job| is_wanted(job)).map(|job| convert::job_finished(job));
-    let mut jobs: Vec<v1::Job> = finished.chain(present).collect();
+    let mut jobs: Vec<v1::Job> = finished.chain(present).map(|job| concealed(call, job)).collect();
     jobs.sort_by_key(|job| job.id);
     jobs.dedup_by_key(|job| job.id);
     Ok(v1::ListJobsResponse { jobs })
@@ -61,26 +67,28 @@ pub(crate) struct Jobs(pub(crate) ClusterHandle);
 
 impl JobService for Jobs {
     async fn get_job(&self, request: Request<v1::GetJobRequest>) -> Result<Response<v1::Job>, Status> {
-        let id = request.into_inner().id;
+        let (id, call) = (request.get_ref().id, Call::of(&request)?);
+        check_visible(&self.0, &call, id).await?;
         let Some(view) = self.0.view.job(id) else {
             let job = self.finished(id).await?;
-            return Ok(Response::new(self.finished_whole(&job)));
+            return Ok(Response::new(concealed(&call, self.finished_whole(&job))));
         };
         let waiting = if view.job.over() { Waiting::new() } else { self.0.ask(Command::Waiting).await? };
         let cluster = self.0.view.cluster();
-        Ok(Response::new(v1::Job {
+        let job = v1::Job {
             hooks: view.hooks.as_deref().map(Into::into),
             progress: view.progress.as_ref().map(Into::into),
             ..convert::job_whole(&view.job, reason(&view.job, &waiting), cluster.as_deref())
-        }))
+        };
+        Ok(Response::new(concealed(&call, job)))
     }
 
     async fn list_jobs(
         &self,
         request: Request<v1::ListJobsRequest>,
     ) -> Result<Response<v1::ListJobsResponse>, Status> {
-        let scope = if request.into_inner().active { Scope::Active } else { Scope::All };
-        list(&self.0, scope, |_| true).await.map(Response::new)
+        let scope = if request.get_ref().active { Scope::Active } else { Scope::All };
+        list(&self.0, &*Call::of(&request)?, scope, |_| true).await.map(Response::new)
     }
 
     type FollowJobStream = Pin<Box<dyn Stream<Item = Result<v1::JobEvent, Status>> + Send>>;
@@ -89,8 +97,14 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::FollowJobRequest>,
     ) -> Result<Response<Self::FollowJobStream>, Status> {
-        let v1::FollowJobRequest { id, parent_job } = request.into_inner();
-        let (events, stream) = mpsc::channel(FOLLOW_EVENTS_MAX);
+        let v1::FollowJobRequest { id, parent_job } = *request.get_ref();
+        let call = Call::of(&request)?;
+        check_visible(&self.0, &call, id).await?;
+        let parent = Some(parent_job).filter(|parent| *parent != 0 && !call.is_confined());
+        let (events, stream) = mpsc::channel::<Result<_, Status>>(FOLLOW_EVENTS_MAX);
+        let target = listed(&self.0.view, id).map(|job| job.target.clone()).unwrap_or_default();
+        let stream =
+            ReceiverStream::from(stream).map(move |event| Ok(concealed_event(&call, &target, event?)));
         let Some(views) = self.0.view.follow(id) else {
             let job = self.finished(id).await?;
             if self.0.view.finished_job(id).is_some() {
@@ -101,21 +115,27 @@ impl JobService for Jobs {
                 let done = event(Event::Done(self.finished_whole(&job)));
                 events.try_send(Ok(done)).map_err(|_| Status::internal("a new channel has room"))?;
             }
-            return Ok(Response::new(Box::pin(ReceiverStream::new(stream))));
+            return Ok(Response::new(Box::pin(stream)));
         };
-        let parent = Some(parent_job).filter(|parent| *parent != 0);
         if let Some(parent) = parent {
             may_follow(&self.0, parent, id).await?;
         }
         tokio::spawn(follow(self.0.clone(), views, parent, events));
-        Ok(Response::new(Box::pin(ReceiverStream::new(stream))))
+        Ok(Response::new(Box::pin(stream)))
     }
 
     async fn cancel_job(
         &self,
         request: Request<v1::CancelJobRequest>,
     ) -> Result<Response<v1::CancelJobResponse>, Status> {
-        let v1::CancelJobRequest { id, kill } = request.into_inner();
+        let v1::CancelJobRequest { id, kill } = *request.get_ref();
+        let call = Call::of(&request)?;
+        check_control(&self.0, &call, id)?;
+        if kill {
+            call.audit(|it| it.detail = "kill".to_owned());
+            // It would cut the site's post hooks short.
+            call.who.require(Need::Cluster(ClientRole::Operator), "killing a job").map_err(denied)?;
+        }
         let result = self.0.ask(|reply| Command::Cancel(id, kill, reply)).await?;
         Ok(Response::new(v1::CancelJobResponse { message: result.map_err(|why| self.refusal(id, why))? }))
     }
@@ -124,8 +144,10 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::RetryJobRequest>,
     ) -> Result<Response<v1::RetryJobResponse>, Status> {
-        let (job, user) = (request.get_ref().id, caller::user(Peer::of(&request)?, &self.0.view));
-        let result = self.0.ask(|reply| Command::RetryJob { job, user, reply }).await?;
+        let (job, call) = (request.get_ref().id, Call::of(&request)?);
+        check_control(&self.0, &call, job)?;
+        let caller = Box::new(call.who.caller.clone());
+        let result = self.0.ask(|reply| Command::RetryJob { job, caller, reply }).await?;
         Ok(Response::new(v1::RetryJobResponse { message: result.map_err(|why| self.refusal(job, why))? }))
     }
 
@@ -133,6 +155,7 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::ArchiveJobsRequest>,
     ) -> Result<Response<v1::ArchiveJobsResponse>, Status> {
+        let call = Call::of(&request)?;
         let v1::ArchiveJobsRequest { ids, older_than_ms } = request.into_inner();
         if ids.is_empty() == older_than_ms.is_none() || ids.len() > ARCHIVE_IDS_MAX {
             let right = format!("expected either 1 to {ARCHIVE_IDS_MAX} ids or older_than_ms");
@@ -140,6 +163,7 @@ impl JobService for Jobs {
         }
         let which = older_than_ms.map_or(ArchiveWhich::Ids(ids), ArchiveWhich::OlderThan);
         let answer = self.0.ask(|reply| Command::Archive(which, reply)).await?;
+        call.audit(|it| it.detail = format!("{} archived: {:?}", answer.archived.len(), answer.archived));
         let kept = answer.kept.into_iter().map(|(id, reason)| v1::KeptJob { id, reason }).collect();
         Ok(Response::new(v1::ArchiveJobsResponse { archived: answer.archived, kept }))
     }
@@ -153,7 +177,10 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::SetQueueRequest>,
     ) -> Result<Response<v1::QueueInfo>, Status> {
-        let v1::SetQueueRequest { drained, paused } = request.into_inner();
+        let v1::SetQueueRequest { drained, paused } = *request.get_ref();
+        let words =
+            [("drained", drained), ("paused", paused)].map(|(name, on)| on.map(|on| format!("{name} {on}")));
+        Call::of(&request)?.audit(|it| it.detail = Vec::from_iter(words.into_iter().flatten()).join(", "));
         let change = QueueChange { drained, paused };
         Ok(Response::new(queue_info(self.0.ask(|reply| Command::Queue(change, reply)).await?)))
     }
@@ -196,10 +223,6 @@ fn queue_info(facts: QueueFacts) -> v1::QueueInfo {
         waiting_max: count(facts.waiting_max),
         running_max: count(facts.running_max),
     }
-}
-
-fn unknown(id: u64) -> Status {
-    Status::not_found(format!("there is no job {id}"))
 }
 
 /// What a waiting job waits for.

@@ -3,13 +3,12 @@
 use muster_core::engine::FilterRule;
 use muster_proto::{
     convert::fields,
-    transport::Peer,
     v1::{self, job_filter_service_server::JobFilterService},
 };
 use tonic::{Request, Response, Status};
 
-use super::caller;
 use crate::{
+    access::Call,
     driver::{Command, FilterChange, FilterRefusal},
     leader::cluster_handle::ClusterHandle,
 };
@@ -39,13 +38,15 @@ impl JobFilterService for JobFilters {
     }
 
     async fn put_job_filter(&self, request: Request<v1::JobFilter>) -> Answer {
-        let user = caller::user(Peer::of(&request)?, &self.0.view);
+        let user = Call::of(&request)?.user();
+        Call::of(&request)?.audit(|it| it.target.clone_from(&request.get_ref().uuid));
         let rule = FilterRule { user, ..request.into_inner().try_into()? };
         self.list_after(Some(FilterChange::Put(rule))).await
     }
 
     async fn delete_job_filter(&self, request: Request<v1::DeleteJobFilterRequest>) -> Answer {
         let uuid = fields::uuid("uuid", &request.get_ref().uuid)?;
+        Call::of(&request)?.audit(|it| it.target = uuid.to_string());
         self.list_after(Some(FilterChange::Delete(uuid))).await
     }
 }

@@ -3,7 +3,9 @@
 //!
 //! | modules | contents |
 //! |---|---|
-//! | `operation`, `caller` | job submission, and the caller's identity and role |
+//! | `operation` | job submission |
+//! | `access`, `login`, `audit` | projects, users and grants, sessions, and the search of the audit trail |
+//! | `job_access`, `reduced` | what a confined caller gets of jobs and queries |
 //! | `job`, `job_filters` | watching, canceling and archiving jobs, and the queue |
 //! | `query`, `summary`, `groups`, `oses`, `schedules`, `watch` | lists, details and change notifications |
 //! | `watcher` | the state and the pause of automatic restarts |
@@ -15,8 +17,9 @@
 //! | `backup`, `command`, `console` | backups and key export, commands and file copies on nodes, guest consoles |
 //! | `permits` | concurrency limits for expensive requests |
 
+mod access;
+mod audit;
 mod backup;
-mod caller;
 mod command;
 mod console;
 mod explain;
@@ -27,13 +30,16 @@ mod hook_runs;
 mod hookset;
 mod images;
 mod job;
+mod job_access;
 mod job_filters;
+mod login;
 mod operation;
 mod oses;
 mod permits;
 mod placement;
 mod pools;
 mod query;
+mod reduced;
 mod rehearse;
 mod schedules;
 mod summary;
@@ -44,10 +50,11 @@ mod watcher;
 use std::sync::Arc;
 
 use muster_proto::v1::{
-    backup_service_server::BackupServiceServer, command_service_server::CommandServiceServer,
-    hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
-    image_service_server::ImageServiceServer, job_filter_service_server::JobFilterServiceServer,
-    job_service_server::JobServiceServer, operation_service_server::OperationServiceServer,
+    access_service_server::AccessServiceServer, backup_service_server::BackupServiceServer,
+    command_service_server::CommandServiceServer, hook_runs_service_server::HookRunsServiceServer,
+    hook_set_service_server::HookSetServiceServer, image_service_server::ImageServiceServer,
+    job_filter_service_server::JobFilterServiceServer, job_service_server::JobServiceServer,
+    login_service_server::LoginServiceServer, operation_service_server::OperationServiceServer,
     placement_service_server::PlacementServiceServer, query_service_server::QueryServiceServer,
     schedule_service_server::ScheduleServiceServer, summary_service_server::SummaryServiceServer,
     watcher_service_server::WatcherServiceServer,
@@ -64,13 +71,14 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         backup::Backups { handle: handle.clone(), keys: term.authority.clone(), store: store.clone() };
     let queries = query::Queries { term: term.clone(), master: master.clone() };
     let data_dir = master.config.data_dir();
+    let access = access::AccessGrpc { term: term.clone(), store: store.clone() };
     let hook_runs = hook_runs::HookRuns { handle: handle.clone(), store, data_dir };
     let watcher = watcher::WatcherGrpc {
         handle: handle.clone(),
         watcher: term.watcher.clone(),
         recovery: term.recovery.clone(),
     };
-    Routes::new(OperationServiceServer::new(operation::Operations(master.clone())))
+    let routes = Routes::new(OperationServiceServer::new(operation::Operations(master.clone())))
         .add_service(BackupServiceServer::new(backups))
         .add_service(JobServiceServer::new(job::Jobs(handle.clone())))
         .add_service(JobFilterServiceServer::new(job_filters::JobFilters(handle.clone())))
@@ -85,4 +93,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(ImageServiceServer::new(images::Images(handle.clone())))
         .add_service(enrol::enrolment_server(&term.enrolment, &master.events))
         .add_service(enrol::token_server(&term.enrolment))
+        .add_service(AccessServiceServer::new(access))
+        .add_service(LoginServiceServer::new(login::Logins(term.clone())));
+    crate::access::guarded(term.clone(), routes)
 }

@@ -1,18 +1,22 @@
-//! The submission service: parses an operation, checks the caller's role, and responds only once the job is durable.
+//! The submission service: parses an operation, authorizes it, and responds only once the job is durable.
 
 use std::sync::Arc;
 
-use muster_core::ops::{Findings, cluster_for};
+use muster_core::{
+    access::{CallerKind, Need},
+    certificates::ClientRole,
+    engine::JobBrief,
+    ops::{Authorized, Findings, cluster_for},
+};
 use muster_proto::{
     convert::{self, operation::Submit},
-    transport::Peer,
     v1::{self, operation_service_server::OperationService},
 };
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
-use super::caller;
 use crate::{
+    access::{Call, denied},
     driver::{self, SubmitRefusal, view::View},
     leader::{admission, master::Master, state::LeaderState},
     store::encode,
@@ -25,20 +29,28 @@ impl OperationService for Operations {
         &self,
         request: Request<v1::SubmitRequest>,
     ) -> Result<Response<v1::SubmitResponse>, Status> {
-        let peer = Peer::of(&request)?.clone();
+        let call = Call::of(&request)?;
         let master = &self.0;
-        let host = caller::host(&peer, &master.config.name);
+        let host = call.host(&master.config.name);
         let mut submit = convert::operation::submit(request.into_inner(), &host)?;
-        let request_digest = (!submit.request_id.is_empty()).then(|| digest(&peer, &submit));
-        if let Some(cluster) = master.term.handle.view.cluster() {
-            submit.op.write_out_names(&cluster);
-        }
-        caller::check(&peer, submit.op.submitter(), &submit.op.title())?;
+        let request_digest = (!submit.request_id.is_empty()).then(|| digest(&call, &submit));
+        call.audit(|it| (it.action, it.target) = (submit.op.row().op_id.to_owned(), submit.op.target()));
+        let Authorized { caller, confined_to } = match authorize(&master.term, &call, &mut submit).await {
+            Ok(authorized) => authorized,
+            // Its first job may have removed or renamed the instance.
+            Err(refusal) => {
+                let first = first_job(&master.term.handle.view, &call.user(), &submit.request_id);
+                let first = first.filter(|job| job.request_digest == request_digest && call.sees_job(job));
+                return first.map(|job| Response::new(v1::SubmitResponse { job_id: job.id })).ok_or(refusal);
+            }
+        };
         let mut request = driver::Request {
             findings: None,
             new_cluster: master.new_cluster(&submit.op).await?,
             op: submit.op,
-            user: caller::user(&peer, &master.term.handle.view),
+            user: call.user(),
+            caller,
+            confined_to,
             reason: submit.reason,
             dry_run: submit.dry_run,
             request_id: submit.request_id,
@@ -48,18 +60,39 @@ impl OperationService for Operations {
             parent: submit.parent,
             will_wait: submit.will_wait,
             copy_bandwidth: submit.copy_bandwidth,
-            is_by_admin: peer.role().is_admin(),
+            is_by_admin: call.is_admin(),
         };
         match admit(&master.term, &mut request).await {
             Ok(findings) => request.findings = Some(findings),
             // Its first job may be the reason.
-            Err(_) if is_repeated(&master.term.handle.view, &request) => {}
+            Err(_) if first_job(&master.term.handle.view, &request.user, &request.request_id).is_some() => {}
+            Err(refusal) if call.is_confined() => {
+                let mut message = refusal.message().to_owned();
+                call.conceal(&request.op.target(), [&mut message]);
+                return Err(Status::new(refusal.code(), message));
+            }
             Err(refusal) => return Err(refusal),
         }
         let result =
             master.term.handle.ask(|reply| driver::Command::Submit(Box::new(request), reply)).await?;
         Ok(Response::new(v1::SubmitResponse { job_id: result.map_err(|why| refused(&why))? }))
     }
+}
+
+async fn authorize(term: &LeaderState, call: &Call, submit: &mut Submit) -> Result<Authorized, Status> {
+    let authorized = submit.op.authorize(term.handle.view.cluster().as_deref(), &call.who).map_err(denied)?;
+    if submit.priority.value() < 0 {
+        call.who.require(Need::Cluster(ClientRole::Operator), "a higher priority").map_err(denied)?;
+    }
+    if submit.parent.is_some() {
+        call.who
+            .require(Need::Cluster(ClientRole::Operator), "submitting for a hook's job")
+            .map_err(denied)?;
+    }
+    for dependency in &submit.depends {
+        super::job_access::check_visible(&term.handle, call, dependency.job).await?;
+    }
+    Ok(authorized)
 }
 
 /// Admits a request before it becomes a job, so that a refusal is the client's answer.
@@ -73,26 +106,26 @@ async fn admit(term: &LeaderState, request: &mut driver::Request) -> Result<Find
 }
 
 /// Identifies a request as the client sent it. A retry may give another reason or priority.
-fn digest(peer: &Peer, submit: &Submit) -> Uuid {
+fn digest(call: &Call, submit: &Submit) -> Uuid {
     // A certificate can have the name of a local user.
-    let is_certificate = matches!(peer, Peer::Tls { .. });
+    let is_certificate = call.who.caller.kind == CallerKind::Certificate;
     let request = encode(&(is_certificate, &submit.op, submit.dry_run, &submit.depends));
     Uuid::new_v5(&Uuid::nil(), request.as_ref())
 }
 
-/// Whether a listed job has the request's ID.
-fn is_repeated(view: &View, request: &driver::Request) -> bool {
-    let is_same = |user: &str, id: &str| user == request.user && id == request.request_id;
-    let present =
-        || view.jobs().iter().any(|it| is_same(&it.job.submission.user, &it.job.submission.request_id));
-    let finished = || view.finished_jobs().iter().any(|job| is_same(&job.user, &job.request_id));
-    !request.request_id.is_empty() && (present() || finished())
+/// Returns the listed job that has a user's request ID.
+fn first_job(view: &View, user: &str, request_id: &str) -> Option<Arc<JobBrief>> {
+    if request_id.is_empty() {
+        return None;
+    }
+    let present = view.jobs().into_iter().map(|it| Arc::new(it.job.brief()));
+    present.chain(view.finished_jobs()).find(|job| job.user == user && job.request_id == request_id)
 }
 
 fn refused(why: &SubmitRefusal) -> Status {
     let text = why.to_string();
     match why {
-        SubmitRefusal::Full(_) => Status::resource_exhausted(text),
+        SubmitRefusal::Full(_) | SubmitRefusal::ProjectFull(_) => Status::resource_exhausted(text),
         SubmitRefusal::UnknownJob(_) => Status::not_found(text),
         SubmitRefusal::ReusedId { .. } => Status::already_exists(text),
         SubmitRefusal::Drained

@@ -11,15 +11,14 @@ use muster_core::{
 };
 use muster_proto::{
     convert::placement::{balance_plan, capacity_request},
-    transport::Peer,
     v1::{self, placement_service_server::PlacementService},
 };
 use tokio::{sync::Semaphore, task::spawn_blocking};
 use tonic::{Request, Response, Status};
 
 use self::scripts::Scripts;
-use super::{caller, permits::in_turn};
-use crate::leader::state::LeaderState;
+use super::permits::in_turn;
+use crate::{access::Call, leader::state::LeaderState};
 
 /// One search at a time, so that readers cannot take more than one core from the master.
 static SEARCHES: Semaphore = Semaphore::const_new(1);
@@ -94,7 +93,7 @@ impl PlacementService for Placement {
         &self,
         request: Request<v1::PlanBalanceRequest>,
     ) -> Result<Response<v1::BalancePlan>, Status> {
-        let user = caller::user(Peer::of(&request)?, &self.0.handle.view);
+        let user = Call::of(&request)?.user();
         in_turn(&SEARCHES, balance(self.0.clone(), user, request.into_inner())).await?.map(Response::new)
     }
 
@@ -102,7 +101,7 @@ impl PlacementService for Placement {
         &self,
         request: Request<v1::GetCapacityRequest>,
     ) -> Result<Response<v1::Capacity>, Status> {
-        let user = caller::user(Peer::of(&request)?, &self.0.handle.view);
+        let user = Call::of(&request)?.user();
         let request = capacity_request(request.into_inner())?;
         in_turn(&SEARCHES, capacity(self.0.clone(), user, request)).await?.map(Response::new)
     }

@@ -57,6 +57,23 @@ pub(super) async fn list(
     Ok(v1::ListPoolsResponse { pools: join_all(Vec::from_iter(described)).await })
 }
 
+/// Lists a confined caller's pools, without what the hosts have in them.
+pub(super) fn list_confined(
+    call: &crate::access::Call,
+    visible: &Cluster,
+    names: &[String],
+) -> Result<v1::ListPoolsResponse, Status> {
+    let usable = visible.pools.iter().filter(|pool| call.sees(visible, |it| it.pools.contains(&pool.name)));
+    if let Some(name) = names.iter().find(|name| usable.clone().all(|pool| pool.name.as_str() != *name)) {
+        return Err(super::query::unknown("pool", name, usable.map(|pool| pool.name.as_str())));
+    }
+    let wanted =
+        usable.filter(|pool| names.is_empty() || names.iter().any(|name| name == pool.name.as_str()));
+    let mut pools = Vec::from_iter(wanted.map(|pool| configured(visible, pool)));
+    pools.iter_mut().flat_map(|info| &mut info.pool).for_each(|pool| pool.params.clear());
+    Ok(v1::ListPoolsResponse { pools })
+}
+
 fn configured(cluster: &Cluster, pool: &Pool) -> v1::PoolInfo {
     let instances = Vec::from_iter(cluster.instances_in_pool(&pool.name));
     let disks =

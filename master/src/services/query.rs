@@ -16,15 +16,15 @@ use muster_core::{
 use muster_host::wall_clock_ms;
 use muster_proto::{
     convert::{decode_spec, host::host_facts, query as convert},
-    transport::Peer,
     v1::{self, query_service_server::QueryService},
 };
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
 pub(super) use self::{reports::bounded_restart, running::RunningGuests};
-use super::{console, explain, groups, oses, verify, watch};
+use super::{console, explain, groups, oses, reduced, verify, watch};
 use crate::{
+    access::Call,
     candidate::CopyState,
     leader::{
         cluster_handle::ClusterHandle,
@@ -53,10 +53,12 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::GetClusterRequest>,
     ) -> Result<Response<v1::ClusterInfo>, Status> {
-        let cluster = self.term.handle.cluster()?;
+        let call = Call::of(&request)?;
+        let cluster = call.cluster()?;
         let mut info = convert::cluster_info(&cluster);
         let keys = &self.term.authority;
-        info.caller_role = Peer::of(&request)?.role().to_string();
+        info.caller_role =
+            muster_proto::convert::access::role_name(call.who.rights.cluster.or(call.who.rights.highest()));
         info.epoch = self.term.epoch();
         info.version = muster_host::VERSION.to_owned();
         info.ca_digest = keys.digest().map(|digest| digest.to_string()).unwrap_or_default();
@@ -67,7 +69,7 @@ impl QueryService for Queries {
         info.recovery_suspended = self.term.recovery.is_suspended();
         info.roll = roll::info(&self.term.handle.view);
         info.data_dir = self.master.config.state_dir.join("data").display().to_string();
-        Ok(Response::new(info))
+        Ok(Response::new(if call.is_confined() { reduced::cluster(info) } else { info }))
     }
 
     async fn list_nodes(
@@ -102,16 +104,18 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListInstancesRequest>,
     ) -> Result<Response<v1::ListInstancesResponse>, Status> {
+        let call = Call::of(&request)?;
         let wanted = request.into_inner();
         if wanted.live {
-            let cluster = self.term.handle.cluster()?;
+            let cluster = call.cluster()?;
             instances_named(&cluster, &wanted.names)?;
             let names: Vec<NodeName> = cluster.nodes.keys().cloned().collect();
             self.term.handle.nodes.refresh_live(&names).await;
         }
-        let agents = if wanted.ask_agents { self.ask_agents(&wanted.names).await? } else { BTreeMap::new() };
+        let agents =
+            if wanted.ask_agents { self.ask_agents(&call, &wanted.names).await? } else { BTreeMap::new() };
         // After the wait, in which jobs went on: what nodes say is never older than this.
-        let cluster = self.term.handle.cluster()?;
+        let cluster = call.cluster()?;
         let instances = instances_named(&cluster, &wanted.names)?;
         let running = RunningGuests::new(&self.term.handle, &cluster);
         let blocked = blocked_locks(&self.term.handle);
@@ -141,14 +145,17 @@ impl QueryService for Queries {
             info.blocked_by = blocked.get(&format!("instance:{}", instance.name)).copied();
             info
         });
-        Ok(Response::new(v1::ListInstancesResponse { instances: instances.collect() }))
+        let mut instances = Vec::from_iter(instances);
+        reduced::instances(&call, &mut instances);
+        Ok(Response::new(v1::ListInstancesResponse { instances }))
     }
 
     async fn list_exports(
         &self,
         request: Request<v1::ListExportsRequest>,
     ) -> Result<Response<v1::ListExportsResponse>, Status> {
-        let cluster = self.term.handle.cluster()?;
+        let call = Call::of(&request)?;
+        let cluster = call.cluster_with_backups()?;
         let wanted = request.into_inner().nodes;
         let nodes: Vec<&NodeName> =
             nodes_named(&cluster, &wanted)?.into_iter().map(|node| &node.name).collect();
@@ -161,7 +168,8 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListGroupsRequest>,
     ) -> Result<Response<v1::ListGroupsResponse>, Status> {
-        let cluster = self.term.handle.cluster()?;
+        let call = Call::of(&request)?;
+        let cluster = reduced::without_hosts(&call, &*call.cluster()?);
         let mut groups = groups::groups(&cluster, &request.into_inner().names)?;
         for group in &mut groups {
             group.common_cpu =
@@ -174,7 +182,12 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListNetworksRequest>,
     ) -> Result<Response<v1::ListNetworksResponse>, Status> {
-        let networks = groups::networks(&*self.term.handle.cluster()?, &request.into_inner().names)?;
+        let call = Call::of(&request)?;
+        let mut networks =
+            groups::networks(&reduced::without_hosts(&call, &*call.cluster()?), &request.into_inner().names)?;
+        if call.is_confined() {
+            reduced::networks(&*self.term.handle.cluster()?, &mut networks);
+        }
         Ok(Response::new(v1::ListNetworksResponse { networks }))
     }
 
@@ -182,7 +195,8 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListTagsRequest>,
     ) -> Result<Response<v1::ListTagsResponse>, Status> {
-        let tags = groups::tags(&*self.term.handle.cluster()?, &request.into_inner())?;
+        let call = Call::of(&request)?;
+        let tags = groups::tags(&reduced::without_hosts(&call, &*call.cluster()?), &request.into_inner())?;
         Ok(Response::new(v1::ListTagsResponse { tags }))
     }
 
@@ -197,9 +211,10 @@ impl QueryService for Queries {
 
     async fn watch_cluster(
         &self,
-        _: Request<v1::WatchClusterRequest>,
+        request: Request<v1::WatchClusterRequest>,
     ) -> Result<Response<Self::WatchClusterStream>, Status> {
-        Ok(Response::new(watch::watch(&self.term.handle)))
+        let call = Call::of(&request)?;
+        Ok(Response::new(watch::watch(&self.term.handle, call)))
     }
 
     async fn list_node_hooks(
@@ -217,15 +232,20 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ExplainRequest>,
     ) -> Result<Response<v1::ExplainResponse>, Status> {
-        let peer = Peer::of(&request)?.clone();
-        Ok(Response::new(explain::explain(&self.master, &peer, request.into_inner()).await?))
+        let call = Call::of(&request)?;
+        Ok(Response::new(explain::explain(&self.master, &call, request.into_inner()).await?))
     }
 
     async fn list_pools(
         &self,
         request: Request<v1::ListPoolsRequest>,
     ) -> Result<Response<v1::ListPoolsResponse>, Status> {
-        let (cluster, request) = (self.term.handle.cluster()?, request.into_inner());
+        let call = Call::of(&request)?;
+        let (cluster, request) = (call.cluster()?, request.into_inner());
+        if call.is_confined() {
+            let visible = reduced::without_hosts(&call, &cluster);
+            return super::pools::list_confined(&call, &visible, &request.names).map(Response::new);
+        }
         let nodes = Vec::from_iter(nodes_named(&cluster, &request.nodes)?.into_iter().map(|node| &node.name));
         super::pools::list(&self.term, &cluster, &request, &nodes).await.map(Response::new)
     }
@@ -234,9 +254,13 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListNodeOsesRequest>,
     ) -> Result<Response<v1::ListNodeOsesResponse>, Status> {
-        let cluster = self.term.handle.cluster()?;
+        let call = Call::of(&request)?;
+        let cluster = call.cluster()?;
         let nodes = nodes_named(&cluster, &request.into_inner().nodes)?;
-        let nodes = oses::node_oses(&self.term.handle, nodes).await;
+        let mut nodes = oses::node_oses(&self.term.handle, nodes).await;
+        if call.is_confined() {
+            reduced::oses(&call, &cluster, &mut nodes);
+        }
         let images = cluster.images.values().cloned().map(Into::into).collect();
         Ok(Response::new(v1::ListNodeOsesResponse { nodes, images }))
     }
@@ -249,21 +273,24 @@ impl QueryService for Queries {
         &self,
         request: Request<Streaming<v1::InstanceConsoleInput>>,
     ) -> Result<Response<Self::InstanceScreenStream>, Status> {
-        Ok(Response::new(console::open_screen(&self.term.handle, request.into_inner()).await?))
+        let call = Call::of(&request)?;
+        Ok(Response::new(console::open_screen(&self.term.handle, &call, request.into_inner()).await?))
     }
 
     async fn get_instance_log(
         &self,
         request: Request<v1::GetInstanceLogRequest>,
     ) -> Result<Response<v1::GuestLog>, Status> {
-        Ok(Response::new(console::log(&self.term.handle, request.into_inner()).await?))
+        let call = Call::of(&request)?;
+        Ok(Response::new(console::log(&self.term.handle, &call, request.into_inner()).await?))
     }
 
     async fn instance_console(
         &self,
         request: Request<Streaming<v1::InstanceConsoleInput>>,
     ) -> Result<Response<Self::InstanceConsoleStream>, Status> {
-        Ok(Response::new(console::open(&self.term.handle, request.into_inner()).await?))
+        let call = Call::of(&request)?;
+        Ok(Response::new(console::open(&self.term.handle, &call, request.into_inner()).await?))
     }
 
     async fn verify(&self, _: Request<v1::VerifyRequest>) -> Result<Response<v1::VerifyResponse>, Status> {
@@ -273,8 +300,12 @@ impl QueryService for Queries {
 
 impl Queries {
     /// Asks the agents of those named instances whose guests run with an agent port.
-    async fn ask_agents(&self, names: &[String]) -> Result<BTreeMap<Uuid, v1::AgentReport>, Status> {
-        let cluster = self.term.handle.cluster()?;
+    async fn ask_agents(
+        &self,
+        call: &Call,
+        names: &[String],
+    ) -> Result<BTreeMap<Uuid, v1::AgentReport>, Status> {
+        let cluster = call.cluster()?;
         let running = RunningGuests::new(&self.term.handle, &cluster);
         let mut instances = instances_named(&cluster, names)?;
         instances.retain(|instance| running.spec(instance).is_some_and(|spec| spec.hv.use_guest_agent));

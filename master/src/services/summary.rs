@@ -20,7 +20,10 @@ use super::{
     job,
     query::{RunningGuests, bounded_restart, disk_space::main_pool, node_without_reports, reports},
 };
-use crate::leader::{mirrors::degraded, state::LeaderState};
+use crate::{
+    access::Call,
+    leader::{mirrors::degraded, state::LeaderState},
+};
 
 pub(super) struct Summaries(pub(super) Arc<LeaderState>);
 
@@ -47,12 +50,14 @@ impl Summaries {
 impl SummaryService for Summaries {
     async fn summarize_instances(
         &self,
-        _: Request<v1::SummarizeRequest>,
+        request: Request<v1::SummarizeRequest>,
     ) -> Result<Response<v1::ListInstancesResponse>, Status> {
-        let cluster = self.0.handle.cluster()?;
+        let call = Call::of(&request)?;
+        let cluster = call.cluster()?;
         let guests = RunningGuests::new(&self.0.handle, &cluster);
         let mut instances = Vec::with_capacity(cluster.instances.len());
         instances.extend(cluster.instances.values().map(|it| self.instance(&cluster, &guests, it)));
+        super::reduced::instances(&call, &mut instances);
         Ok(Response::new(v1::ListInstancesResponse { instances }))
     }
 
@@ -80,9 +85,10 @@ impl SummaryService for Summaries {
         &self,
         request: Request<v1::FindJobsRequest>,
     ) -> Result<Response<v1::ListJobsResponse>, Status> {
+        let call = Call::of(&request)?;
         let v1::FindJobsRequest { target, ids, unsuccessful } = request.into_inner();
         let ids = BTreeSet::from_iter(ids);
-        let found = job::list(&self.0.handle, job::Scope::All, |job| {
+        let found = job::list(&self.0.handle, &call, job::Scope::All, |job| {
             target.as_ref().is_none_or(|target| job.target == *target)
                 && (ids.is_empty() || ids.contains(&job.id))
                 && !(unsuccessful && job.ending == Some(Ending::Success))
@@ -94,7 +100,7 @@ impl SummaryService for Summaries {
         &self,
         request: Request<v1::FindExportsRequest>,
     ) -> Result<Response<v1::ListExportsResponse>, Status> {
-        let cluster = self.0.handle.cluster()?;
+        let cluster = Call::of(&request)?.cluster_with_backups()?;
         let all = cluster.exports.values();
         let exports = if let Some(name) = request.into_inner().instance {
             let instance = cluster.instances.values().find(|it| it.name.as_str() == name);

@@ -1,6 +1,6 @@
 //! Notifies clients of changes, so that they need not poll.
 
-use std::{collections::BTreeSet, pin::Pin, time::Duration};
+use std::{collections::BTreeSet, pin::Pin, sync::Arc, time::Duration};
 
 use futures::{Stream, StreamExt, stream};
 use muster_proto::v1::ClusterChange;
@@ -13,18 +13,27 @@ use tokio::{
 };
 use tonic::Status;
 
-use crate::{driver::view::Changed, leader::cluster_handle::ClusterHandle};
+use crate::{access::Call, driver::view::Changed, leader::cluster_handle::ClusterHandle};
 
 /// Between two messages: what changes meanwhile is told in one.
 const PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) type Output = Pin<Box<dyn Stream<Item = Result<ClusterChange, Status>> + Send>>;
 
-pub(super) fn watch(handle: &ClusterHandle) -> Output {
+pub(super) fn watch(handle: &ClusterHandle, call: Arc<Call>) -> Output {
     let begin = ClusterChange { all: true, ..ClusterChange::default() };
     let changes = stream::unfold(handle.view.changes(), |mut changes| async move {
         let change = next(&mut changes).await?;
         Some((change, changes))
+    });
+    let view = handle.view.clone();
+    let changes = changes.filter_map(move |mut change| {
+        if call.is_confined() {
+            change
+                .jobs
+                .retain(|id| super::job_access::listed(&view, *id).is_some_and(|job| call.sees_job(&job)));
+        }
+        std::future::ready((change != ClusterChange::default()).then_some(change))
     });
     let stopped = handle.stop.clone().cancelled_owned();
     Box::pin(stream::iter([begin]).chain(changes).map(Ok).take_until(stopped))

@@ -210,3 +210,28 @@ fn a_start_reads_nothing_of_the_archive() {
     let error = store.archived(&keys::job(17)).unwrap_err().to_string();
     assert!(error.contains("with.db") && error.contains("--restore"), "{error}");
 }
+
+#[test]
+fn failed_logins_overwrite_only_each_other_in_the_audit_trail() {
+    use audit::{Counts, Entry, Ring, Trail};
+
+    let folder = tempfile::tempdir().unwrap();
+    let (path, mut store) = new_file(folder.path());
+    let mut counts = Counts::default();
+    for (ring, count) in [
+        (Ring::Jobs, 1),
+        (Ring::Refusals, 1),
+        (Ring::FailedLogins, 10_000),
+        (Ring::Actions, 1),
+        (Ring::FailedLogins, 50),
+    ] {
+        let mut batch = Batch::default();
+        counts.append(&mut batch, 0, vec![(ring, Entry::default()); count]);
+        store.commit(&batch).unwrap();
+    }
+    let reader = Reader::open(&path).unwrap();
+    let mut trail = Trail::open(&reader).unwrap();
+    let numbers = std::iter::from_fn(|| trail.next_entry().unwrap()).map(|entry| entry.number);
+    assert!(numbers.eq((53..=10_053).rev().chain([2, 1])));
+    assert_eq!([store.archived_count(), counts.stored()], [10_003; 2]);
+}

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use muster_core::{
+    access::{Access, Record},
     edit::ConfigPart,
     engine::{Job, JobBrief},
     groups::Group,
@@ -98,6 +99,9 @@ fn change(cluster: &Cluster, touched: &ConfigPart, changes: &mut BTreeMap<String
         ConfigPart::Client(name) => {
             changes.insert(keys::client(name), cluster.clients.get(name).map(encode));
         }
+        ConfigPart::Access(key) => {
+            changes.insert(keys::access(key), cluster.access.get(key).as_ref().map(encode));
+        }
         ConfigPart::Cleanup(id) => {
             changes.insert(keys::cleanup(*id), cluster.cleanups.get(id).map(encode));
         }
@@ -140,6 +144,8 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
     changes.extend(encode_pools(cluster).map(|pools| (keys::POOLS.to_owned(), Some(pools))));
     changes.extend(encode_schedules(cluster).map(|all| (keys::BACKUP_SCHEDULES.to_owned(), Some(all))));
     changes.extend(encode_tags(cluster).map(|tags| (keys::CLUSTER_TAGS.to_owned(), Some(tags))));
+    let access = Vec::from(cluster.access.clone());
+    changes.extend(access.iter().map(|record| (keys::access(&record.key()), Some(encode(record)))));
 }
 
 /// In a record of their own: the cluster-wide one is written with each commit, and tags may be many.
@@ -225,6 +231,7 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
             (keys::client(&client.name), client.name.clone())
         })?,
         cleanups: cleanups(records)?,
+        access: access(records)?,
         tags: optional(records, keys::CLUSTER_TAGS)?.unwrap_or_default(),
         transition: optional(records, keys::TRANSITION)?,
         unconfirmed: optional(records, keys::UNCONFIRMED)?.unwrap_or_default(),
@@ -237,6 +244,12 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
     Ok(Some(cluster))
 }
 
+fn access(records: &Records) -> Result<Access, ClusterRecordError> {
+    let ((), all): ((), Vec<Record>) =
+        objects(records, keys::ACCESS, |it: &Record| (keys::access(&it.key()), ()))?;
+    Ok(all.into())
+}
+
 fn check_no_parts(records: &Records) -> Result<(), ClusterRecordError> {
     let parts = [
         keys::NODE,
@@ -244,6 +257,7 @@ fn check_no_parts(records: &Records) -> Result<(), ClusterRecordError> {
         keys::EXPORT,
         keys::IMAGE,
         keys::CLIENT,
+        keys::ACCESS,
         keys::CLEANUP,
         keys::GROUP,
         keys::NETWORK,

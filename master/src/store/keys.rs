@@ -1,6 +1,7 @@
 //! The keys of all records. A new kind of record has its line here.
 
 use muster_core::{
+    access::Key,
     model::CleanupId,
     names::{ClientName, InstanceName, NodeName, OsName},
 };
@@ -167,4 +168,21 @@ pub fn pending(name: &NodeName) -> String {
 /// A signed certificate's record.
 pub fn issued(fingerprint: &Fingerprint) -> String {
     format!("{ISSUED}{fingerprint}")
+}
+
+/// The prefix of the keys of projects, users, API tokens, grants and the OpenID provider.
+pub const ACCESS: &str = "access/";
+/// The prefix of the keys of login sessions, which the hash of the secret follows.
+pub const SESSION: &str = "session/";
+/// The number of entries that each ring of the audit trail has received. The entries are in the archive, below this key.
+pub const AUDIT: &str = "audit";
+
+pub fn access(key: &Key) -> String {
+    match key {
+        Key::Project(uuid) => format!("{ACCESS}project/{uuid}"),
+        Key::User(name) => format!("{ACCESS}user/{name}"),
+        Key::Token(hash) => format!("{ACCESS}token/{hash}"),
+        Key::Grants(grantee) => format!("{ACCESS}grants/{grantee}"),
+        Key::Oidc => format!("{ACCESS}oidc"),
+    }
 }

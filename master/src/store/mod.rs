@@ -7,11 +7,13 @@
 //! - [`encode`], [`decode`]: a value is JSON text with a version.
 //! - [`records_of`], [`cluster_from`]: the configuration as records; a commit writes what its edits touched.
 //! - [`snapshot`], [`restore`]: taking a backup of a running master's store, and restoring one.
+//! - [`audit`]: the audit trail.
 //! - `upgrade`: the formats of all releases, and how their records are migrated.
 //! - [`RecordWriter`]: how the rest of the master writes records; the driver's thread owns the store.
 //!
 //! A store error is fatal: the commit in progress may or may not be durable, and only a restart can determine which.
 
+pub mod audit;
 mod backlog;
 mod batch;
 mod cluster;

@@ -343,6 +343,7 @@ fn cluster() -> Cluster {
         is_gateway: false,
         fingerprint: "ab".repeat(32),
         created_ms: 7,
+        project: None,
     };
     cluster.clients.insert(name, client);
     let call = Call::Node(

@@ -398,6 +398,7 @@ fn key_of(touched: ConfigPart) -> Option<String> {
         ConfigPart::Export(uuid) => Some(keys::export(uuid)),
         ConfigPart::Image(name) => Some(keys::image(&name)),
         ConfigPart::Client(name) => Some(keys::client(&name)),
+        ConfigPart::Access(key) => Some(keys::access(&key)),
         ConfigPart::Cleanup(id) => Some(keys::cleanup(id)),
         ConfigPart::Group(uuid) => Some(keys::group(uuid)),
         ConfigPart::Network(uuid) => Some(keys::network(uuid)),

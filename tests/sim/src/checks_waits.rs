@@ -56,7 +56,11 @@ impl Simulation {
         for job in process.alive.all.clone() {
             if self.context.fault(300) {
                 process.send(
-                    Command::RetryJob { job, user: "alice".to_owned(), reply: Box::new(drop) },
+                    Command::RetryJob {
+                        job,
+                        caller: muster_core::access::Caller::example().into(),
+                        reply: Box::new(drop),
+                    },
                     &mut self.context,
                 );
             }

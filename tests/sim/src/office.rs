@@ -82,6 +82,7 @@ impl Simulation {
         let queue = if is_forgotten { QueueState::default() } else { record(records, keys::QUEUE) };
         let backlog = self.mutate_backlog(backlog_from(records).expect("the store holds a backlog"));
         let loaded = Loaded {
+            audit: Default::default(),
             filters: record(records, keys::JOB_FILTERS),
             cluster: cluster.clone(),
             jobs,

@@ -76,3 +76,23 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, plans: &[&P
     }
     Ok(())
 }
+
+/// Refuses a credential with a scope while a master candidate runs a release that does not know scopes.
+pub(super) async fn check_candidates(handle: &ClusterHandle, cluster: &Cluster) -> Result<(), Status> {
+    for node in cluster.nodes.values().filter(|node| node.master_candidate && node.name != cluster.master) {
+        if handle.nodes.state(&node.name).is_none() && !node.offline {
+            handle.nodes.refresh_live(std::slice::from_ref(&node.name)).await;
+        }
+        let state = handle.nodes.state(&node.name).map(|(state, _)| state);
+        // A master daemon that is down or reports nothing has the release of its node daemon.
+        let release =
+            state.as_ref().and_then(|it| muster_proto::convert::releases::daemon_releases(it, true).last());
+        if let Some((_, release)) = release.filter(|(_, it)| muster_host::is_older_release(it, "0.3.0")) {
+            return Err(Status::failed_precondition(format!(
+                "the master candidate {} runs Muster {release}, which knows no users or projects: upgrade it first",
+                node.name
+            )));
+        }
+    }
+    Ok(())
+}

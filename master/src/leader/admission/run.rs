@@ -24,6 +24,9 @@ const URGENT_LIMIT: Duration = Duration::from_secs(1);
 pub(crate) async fn admit(term: &LeaderState, op: &mut Op) -> Result<Findings, Status> {
     let handle = &term.handle;
     let Some(cluster) = handle.view.cluster() else { return Ok(Findings::default()) };
+    if op.properties().confines {
+        protocol::check_candidates(handle, &cluster).await?;
+    }
     inquiry::complete(handle, &cluster, op).await?;
     let (cluster, known) = (handle.cluster()?, term.hosts());
     let subject = Subject::new(term, &cluster, &known, op);

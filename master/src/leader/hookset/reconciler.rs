@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use muster_core::{hooks::Digest, names::NodeName, ops::sync_env};
+use muster_core::{access::Caller, hooks::Digest, names::NodeName, ops::sync_env};
 use muster_host::{error_chain, tasks};
 use tokio::{
     sync::OwnedMutexGuard,
@@ -182,7 +182,11 @@ async fn bring_wanted(sets: &Arc<HookSets>, client: &NodeClient, turn: OwnedMute
         }
         Err(error) => return tracing::error!(%error, "could not read the cluster's hook set"),
     };
-    let ask = SetSyncOptions { full: false, policy: cluster.hooks.clone(), env: sync_env(&cluster, USER) };
+    let ask = SetSyncOptions {
+        full: false,
+        policy: cluster.hooks.clone(),
+        env: sync_env(&cluster, USER, &Caller::system(USER)),
+    };
     let brought = bring(sets, client, &turn, &offer, &ask).await;
     let (node, set) = (client.name(), wanted.short());
     match brought {

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use muster_core::{
+    access::Caller,
     hooks::{Digest, HookSet, HooksVersion, SetEntry},
     lint,
     model::Cluster,
@@ -41,6 +42,7 @@ pub(crate) struct SyncRequest {
     /// Only this set.
     pub(crate) digest: Option<Digest>,
     pub(crate) user: String,
+    pub(crate) caller: Caller,
 }
 
 /// The reason why a sync stopped before distribution to the nodes.
@@ -189,7 +191,7 @@ async fn sync_in_turn(
     let ask = SetSyncOptions {
         full: wish.full,
         policy: cluster.hooks.clone(),
-        env: sync_env(&cluster, &wish.user),
+        env: sync_env(&cluster, &wish.user, &wish.caller),
     };
     let record = sets.record().after(offer.digest, &cluster, wish.nodes.as_ref());
     let mut done = v1::HookSetDone { nodes: u32::try_from(targets.len()).unwrap_or(u32::MAX), behind: 0 };

@@ -153,6 +153,7 @@ async fn synced(sets: &Arc<HookSets>) -> Result<(), SyncFailure> {
         only_read: false,
         digest: None,
         user: USER.to_owned(),
+        caller: muster_core::access::Caller::system("muster-masterd"),
     };
     let syncing = {
         let sets = sets.clone();

@@ -64,6 +64,7 @@ pub(super) fn cluster(serial: u64, nodes: Vec<Node>) -> Cluster {
         backup_schedules: Default::default(),
         transition: None,
         unconfirmed: Default::default(),
+        access: Default::default(),
     }
 }
 

@@ -82,6 +82,7 @@ pub(super) fn registry(socket: &Path, limits: Limits) -> NodeRegistry {
     let registry = NodeRegistry::new(Settings {
         local: name("node1"),
         local_socket: socket.to_owned(),
+        local_hook_roots: Vec::new(),
         limits,
         view: Arc::new(view()),
         host_told: Arc::new(|_, _| {}),

@@ -134,6 +134,7 @@ fn a_withdrawn_host_and_a_revoked_client_are_out() {
         is_gateway: false,
         fingerprint: fingerprint(7).to_string(),
         created_ms: 0,
+        project: None,
     };
     cluster.clients.insert(client.clone(), record.clone());
     assert_eq!(

@@ -112,6 +112,7 @@ async fn a_ca_is_believed_until_nobody_needs_it() {
         is_gateway: false,
         fingerprint: String::new(),
         created_ms: 0,
+        project: None,
     };
     let need = OldCaUsers { clients: vec![client.name.clone()], ..OldCaUsers::default() };
     cluster.clients.insert(client.name.clone(), client);

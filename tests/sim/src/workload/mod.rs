@@ -246,8 +246,7 @@ impl Simulation {
             os_params_private: Default::default(),
             os_params_secret: Default::default(),
             placement: Default::default(),
-            pool: None,
-        };
+            pool: None, project: None };
         match self.any_instance(cluster).filter(|_| add.source.is_none() && self.context.random.permille(200))
         {
             Some(original) => {

@@ -1,0 +1,138 @@
+//! The service that shows callers, projects, users, tokens and grants, and ends sessions. Operations change the others.
+
+use std::{path::PathBuf, sync::Arc};
+
+use muster_core::{
+    access::{CallerKind, Project},
+    names::{ProjectName, UserName},
+};
+use muster_proto::{
+    convert::access as convert,
+    v1::{self, access_service_server::AccessService},
+};
+use tonic::{Request, Response, Status};
+
+use crate::{access::Call, leader::state::LeaderState};
+
+type Answer<T> = Result<Response<T>, Status>;
+
+pub(super) struct AccessGrpc {
+    pub(super) term: Arc<LeaderState>,
+    pub(super) store: PathBuf,
+}
+
+impl AccessService for AccessGrpc {
+    async fn get_caller(&self, request: Request<v1::GetCallerRequest>) -> Answer<v1::GetCallerResponse> {
+        let (call, cluster) = (Call::of(&request)?, self.term.handle.view.cluster());
+        let rights = &call.who.rights;
+        let roles = rights.projects.iter().filter_map(|(uuid, role)| {
+            Some((cluster.as_ref()?.project(*uuid)?.name.to_string(), role.as_str().to_owned()))
+        });
+        Ok(Response::new(v1::GetCallerResponse {
+            caller: Some((&call.who.caller).into()),
+            cluster_role: convert::role_name(rights.cluster),
+            project_roles: roles.collect(),
+            view: match call.is_confined() {
+                true => {
+                    rights.projects.keys().fold("projects".to_owned(), |key, uuid| format!("{key}/{uuid}"))
+                }
+                false => "cluster".to_owned(),
+            },
+        }))
+    }
+
+    async fn list_projects(
+        &self,
+        request: Request<v1::ListProjectsRequest>,
+    ) -> Answer<v1::ListProjectsResponse> {
+        let (call, cluster) = (Call::of(&request)?, self.term.handle.cluster()?);
+        let rights = &call.who.rights;
+        let info = |project: &Project| v1::ProjectInfo {
+            caller_role: convert::role_name(rights.role_in(project.uuid)),
+            ..convert::project_info(&cluster, project)
+        };
+        let named = |name: &String| {
+            let name =
+                ProjectName::parse(name).map_err(|error| Status::invalid_argument(error.to_string()))?;
+            let project = cluster.visible_project(rights, &name).map_err(Status::not_found)?;
+            let nodes = cluster
+                .nodes
+                .values()
+                .filter(|it| !it.offline && !it.hooks_only && project.node_groups.contains(&it.group));
+            Ok(v1::ProjectInfo { nodes: nodes.map(|it| it.name.to_string()).collect(), ..info(project) })
+        };
+        let mut projects = request.get_ref().names.iter().map(named).collect::<Result<Vec<_>, Status>>()?;
+        if projects.is_empty() {
+            projects.extend(cluster.projects_of(rights).map(info));
+            projects.sort_by(|one, other| one.name.cmp(&other.name));
+        }
+        Ok(Response::new(v1::ListProjectsResponse { projects }))
+    }
+
+    async fn list_access(&self, request: Request<v1::ListAccessRequest>) -> Answer<v1::ListAccessResponse> {
+        let (call, cluster) = (Call::of(&request)?, self.term.handle.cluster()?);
+        let (access, caller, owner) = (&cluster.access, &call.who.caller, call.who.caller.owner());
+        let is_shown = |user: &UserName| {
+            call.is_admin() || (owner.kind == CallerKind::Password && owner.name == user.as_str())
+        };
+        let grants = if call.is_admin() {
+            Vec::from_iter(access.grants.values())
+        } else {
+            access.grants_of(caller).collect()
+        };
+        let mut grants = Vec::from_iter(grants.into_iter().flat_map(|it| convert::grant_infos(&cluster, it)));
+        let mut tokens = Vec::from_iter(
+            access
+                .tokens
+                .values()
+                .filter(|it| is_shown(&it.user))
+                .map(|it| convert::token_info(&cluster, it)),
+        );
+        tokens.sort_by(|one, other| (&one.user, &one.name).cmp(&(&other.user, &other.name)));
+        if caller.kind == CallerKind::Token && call.is_confined() {
+            // It may be narrower than its user.
+            tokens.retain(|it| caller.name.split_once('/') == Some((&it.user, &it.name)));
+            grants.retain(|grant| {
+                cluster
+                    .projects_of(&call.who.rights)
+                    .any(|it| grant.project.as_deref() == Some(it.name.as_str()))
+            });
+        }
+        let users = access.users.values().filter(|it| is_shown(&it.name)).map(convert::user_info).collect();
+        let oidc = access.oidc.as_ref().filter(|_| call.is_admin()).map(|(it, _)| convert::provider_info(it));
+        Ok(Response::new(v1::ListAccessResponse { users, tokens, grants, oidc }))
+    }
+
+    async fn end_sessions(
+        &self,
+        request: Request<v1::EndSessionsRequest>,
+    ) -> Answer<v1::EndSessionsResponse> {
+        let subject = convert::subject("subject", &request.get_ref().subject)?;
+        Call::of(&request)?.audit(|it| it.target = subject.to_string());
+        let is_stored = subject.kind == CallerKind::Password
+            && self.term.handle.cluster()?.access.user(&subject.name).is_some();
+        if !is_stored && subject.kind != CallerKind::Oidc {
+            return Err(Status::not_found(format!(
+                "{subject} is neither a user of the cluster nor oidc:NAME"
+            )));
+        }
+        let ended = self.term.sessions.end_all(&self.term.handle, &subject).await?;
+        Ok(Response::new(v1::EndSessionsResponse { ended: ended.try_into().unwrap_or(u32::MAX) }))
+    }
+
+    async fn logout(&self, request: Request<v1::LogoutRequest>) -> Answer<v1::LogoutResponse> {
+        let call = Call::of(&request)?;
+        let hash = call.session().ok_or_else(|| Status::failed_precondition("this caller has no session"))?;
+        self.term.sessions.end(&self.term.handle, hash).await?;
+        Ok(Response::new(v1::LogoutResponse {}))
+    }
+
+    async fn search_audit(
+        &self,
+        request: Request<v1::SearchAuditRequest>,
+    ) -> Answer<v1::SearchAuditResponse> {
+        super::audit::search(&self.term.handle, self.store.clone(), request.into_inner())
+            .await
+            .map(Response::new)
+    }
+}

@@ -1,0 +1,133 @@
+//! Logins through gateways. The master checks each proof itself, so a gateway cannot claim a user who gave it none.
+
+use std::sync::Arc;
+
+use muster_core::access::{Access, Caller, CallerKind, OidcProvider, Subject};
+use muster_host::web::Password;
+use muster_proto::v1::{self, login_request::Proof, login_service_server::LoginService};
+use tokio::{sync::Semaphore, task::spawn_blocking};
+use tonic::{Request, Response, Status};
+use uuid::Uuid;
+
+use super::permits::in_turn;
+use crate::{
+    access::{Call, oidc},
+    candidate::origin::GROUPS_MAX,
+    leader::{sessions::LIFETIME_MS, state::LeaderState},
+};
+
+/// Concurrent Argon2 computations. Each takes a processor from the jobs.
+static HASHES: Semaphore = Semaphore::const_new(1);
+
+type Answer<T> = Result<Response<T>, Status>;
+
+pub(super) struct Logins(pub(super) Arc<LeaderState>);
+
+fn provider(access: &Access) -> Result<&(Arc<OidcProvider>, Uuid), Status> {
+    access.oidc.as_ref().ok_or_else(|| Status::failed_precondition("single sign-on is not configured"))
+}
+
+/// Refuses a sender that is no gateway. Until a user is known, the audit trail gets only the browser's address.
+fn gateway<T>(request: &Request<T>) -> Result<Arc<Call>, Status> {
+    let call = Call::of(request)?;
+    let address = call.user_of_gateway(Caller::new(CallerKind::Password, ""))?.address;
+    call.audit(|it| (it.caller, it.address) = (None, address));
+    Ok(call)
+}
+
+async fn by_password(
+    call: &Call,
+    access: &Access,
+    proof: v1::PasswordProof,
+) -> Result<(Caller, Uuid), Status> {
+    let wrong = || Status::unauthenticated("wrong username or password");
+    // An unknown name is not recorded: it may be a password in the wrong field.
+    let user = access.user(&proof.name).ok_or_else(wrong)?;
+    call.audit(|it| it.target.clone_from(&proof.name));
+    let (caller, hash) = user.caller().zip(user.password_hash.clone()).ok_or_else(wrong)?;
+    let verify = move || Password::Argon2(hash.0).verify(&proof.name, &proof.password);
+    let is_right = in_turn(&HASHES, async { spawn_blocking(verify).await }).await?;
+    is_right.unwrap_or(false).then_some((caller, user.stamp)).ok_or_else(wrong)
+}
+
+async fn by_oidc(access: &Access, proof: v1::OidcProof) -> Result<(Caller, Uuid), Status> {
+    let (provider, stamp) = provider(access)?;
+    let (name, groups) = oidc::verify(provider, proof).await?;
+    // Dropping a group could hide it from a hook that denies its members.
+    if groups.len() > GROUPS_MAX {
+        return Err(Status::unauthenticated(format!(
+            "the provider names {} groups; the limit is {GROUPS_MAX}",
+            groups.len()
+        )));
+    }
+    if let Some(wrong) = groups.iter().chain([&name]).find(|it| !Subject::is_name(it)) {
+        let wrong = String::from_iter(wrong.chars().take(80));
+        return Err(Status::unauthenticated(format!(
+            "the provider's name {wrong:?} is not one line of 1 to 255 bytes"
+        )));
+    }
+    Ok((Caller { groups, ..Caller::new(CallerKind::Oidc, name) }, *stamp))
+}
+
+impl LoginService for Logins {
+    async fn get_login_methods(&self, _: Request<v1::GetLoginMethodsRequest>) -> Answer<v1::LoginMethods> {
+        let oidc_issuer =
+            self.0.handle.view.cluster().and_then(|it| Some(it.access.oidc.as_ref()?.0.issuer.clone()));
+        Ok(Response::new(v1::LoginMethods { oidc_issuer }))
+    }
+
+    async fn begin_oidc_login(
+        &self,
+        request: Request<v1::BeginOidcLoginRequest>,
+    ) -> Answer<v1::BeginOidcLoginResponse> {
+        gateway(&request)?;
+        let cluster = self.0.handle.cluster()?;
+        oidc::begin(&provider(&cluster.access)?.0, &request.get_ref().redirect_uri).await.map(Response::new)
+    }
+
+    async fn login(&self, request: Request<v1::LoginRequest>) -> Answer<v1::LoginResponse> {
+        let call = gateway(&request)?;
+        let access = self.0.handle.view.cluster().map(|it| it.access.clone()).unwrap_or_default();
+        let (user, stamp) = match request.into_inner().proof {
+            Some(Proof::Password(proof)) => by_password(&call, &access, proof).await?,
+            Some(Proof::Oidc(proof)) => by_oidc(&access, proof).await?,
+            None => return Err(Status::invalid_argument("proof is missing")),
+        };
+        let user = call.user_of_gateway(Caller { role: access.rights_of(&user).highest(), ..user })?;
+        call.audit(|it| (it.target, it.caller) = (user.name.clone(), Some(user.clone())));
+        // Anybody may have an account with the provider, and must not push out others' sessions.
+        if user.role.is_none() && user.kind == CallerKind::Oidc {
+            return Err(Status::unauthenticated(format!(
+                "{} has no role in this cluster: ask an admin for a grant",
+                user.subject()
+            )));
+        }
+        let session = self.0.sessions.begin(&self.0.handle, &user, stamp).await?;
+        Ok(Response::new(v1::LoginResponse {
+            session,
+            lifetime_ms: LIFETIME_MS,
+            caller: Some((&user).into()),
+        }))
+    }
+
+    async fn report_login(
+        &self,
+        request: Request<v1::ReportLoginRequest>,
+    ) -> Answer<v1::ReportLoginResponse> {
+        let call = gateway(&request)?;
+        let v1::ReportLoginRequest { name, failed, is_logout } = request.into_inner();
+        if !Subject::is_name(&name) {
+            return Err(Status::invalid_argument("name is not one line of 1 to 255 bytes"));
+        }
+        let user = call.user_of_gateway(Caller::new(CallerKind::Password, &name))?;
+        call.audit(|it| {
+            (it.target, it.detail) = (name, format!("in the users file of {}", user.gateway));
+            it.action = if is_logout { "Logout" } else { "Login" }.to_owned();
+            match failed {
+                true => it.result = "refused".to_owned(),
+                false => it.caller = Some(user),
+            }
+        });
+        Ok(Response::new(v1::ReportLoginResponse {}))
+    }
+}
