@@ -3,24 +3,27 @@
 use std::{
     ffi::OsString,
     future::Future,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, RwLock},
     time::Duration,
 };
 
 use futures::{StreamExt, stream::FuturesUnordered};
-use muster_host::{error_chain, lock, lock_read, lock_write};
+use http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
+use muster_host::{UserFile, error_chain, lock, lock_read, lock_write};
 use muster_proto::{
     transport::{
-        CONNECT_LIMIT, ClientTls, DialCause, DialError, ELECTION_LIMIT, ExpectedPeer, Forwarded, TlsState,
-        WARNING, connect_tls, connect_unix, is_not_the_master, names_another_master,
+        CLIENT_ADDRESS, CONNECT_LIMIT, ClientTls, DialCause, DialError, ELECTION_LIMIT, ExpectedPeer,
+        FORWARDED, Forwarded, TlsState, WARNING, connect_tls, connect_unix, is_not_the_master,
+        names_another_master,
     },
     v1::{
-        GetClusterRequest, backup_service_client::BackupServiceClient,
-        command_service_client::CommandServiceClient, hook_runs_service_client::HookRunsServiceClient,
-        hook_set_service_client::HookSetServiceClient, image_service_client::ImageServiceClient,
-        job_filter_service_client::JobFilterServiceClient, job_service_client::JobServiceClient,
+        GetClusterRequest, access_service_client::AccessServiceClient,
+        backup_service_client::BackupServiceClient, command_service_client::CommandServiceClient,
+        hook_runs_service_client::HookRunsServiceClient, hook_set_service_client::HookSetServiceClient,
+        image_service_client::ImageServiceClient, job_filter_service_client::JobFilterServiceClient,
+        job_service_client::JobServiceClient, login_service_client::LoginServiceClient,
         master_service_client::MasterServiceClient, operation_service_client::OperationServiceClient,
         placement_service_client::PlacementServiceClient, query_service_client::QueryServiceClient,
         schedule_service_client::ScheduleServiceClient, summary_service_client::SummaryServiceClient,
@@ -30,7 +33,7 @@ use muster_proto::{
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Response, Status, transport::Channel};
 
-use crate::{Error, callback::LocalMaster, line::Line};
+use crate::{Error, callback::LocalMaster, line::Line, token};
 
 /// Limit of one call; following a job has none, pings watch over it.
 const CALL_LIMIT: Duration = Duration::from_secs(60);
@@ -57,7 +60,17 @@ pub struct Connection {
 #[derive(Debug, PartialEq, Eq)]
 enum Endpoint {
     Unix(LocalMaster),
-    Tls { address: String, cert: PathBuf, key: PathBuf, ca: PathBuf },
+    Tls {
+        address: String,
+        cert: PathBuf,
+        key: PathBuf,
+        ca: PathBuf,
+    },
+    /// Without a client certificate.
+    Token {
+        address: String,
+        ca: PathBuf,
+    },
 }
 
 /// Where the master may be, by flags and environment; flags win, and a remote master wins over a socket. At least one place.
@@ -81,6 +94,11 @@ fn endpoints(flags: &Connection, env: impl Fn(&str) -> Option<OsString>) -> Resu
             .or_else(|| env(variable).map(PathBuf::from))
             .ok_or_else(|| Error::Usage(format!("a remote master also requires {name} FILE (or {variable})")))
     };
+    if flags.cert.is_none() && token::VARIABLES.into_iter().any(|name| env(name).is_some()) {
+        let ca = file(&flags.ca, "--ca", "MUSTER_CA")?;
+        let at = |address: &str| Endpoint::Token { address: address.trim().to_owned(), ca: ca.clone() };
+        return Ok(address.split(',').map(at).collect());
+    }
     let cert = file(&flags.cert, "--cert", "MUSTER_CERT")?;
     let key = file(&flags.key, "--key", "MUSTER_KEY")?;
     let ca = file(&flags.ca, "--ca", "MUSTER_CA")?;
@@ -119,7 +137,7 @@ impl Endpoint {
     fn name(&self) -> String {
         match self {
             Endpoint::Unix(local) => local.socket.display().to_string(),
-            Endpoint::Tls { address, .. } => address.clone(),
+            Endpoint::Tls { address, .. } | Endpoint::Token { address, .. } => address.clone(),
         }
     }
 
@@ -128,7 +146,7 @@ impl Endpoint {
         let hint = match self {
             Endpoint::Unix(local) if !local.has_socket() => return Err(local.no_socket()),
             Endpoint::Unix(_) => " (set MUSTER_SOCKET to its socket, or use --master for a remote master)",
-            Endpoint::Tls { .. } => "",
+            Endpoint::Tls { .. } | Endpoint::Token { .. } => "",
         };
         self.dial().await.map_err(|trouble| match trouble {
             Trouble::Silent(error) => Error::Unreachable(format!("cannot reach the master: {error}{hint}")),
@@ -139,6 +157,15 @@ impl Endpoint {
     async fn dial(&self) -> Result<Channel, Trouble> {
         match self {
             Endpoint::Unix(local) => connect_local(&local.socket).await.map_err(Trouble::Silent),
+            Endpoint::Token { address, ca } => {
+                let wrong =
+                    |why: &str| Error::Usage(format!("cannot load the CA from {}: {why}", ca.display()));
+                let file = UserFile::read(ca, muster_host::PEM_BYTES_MAX)
+                    .map_err(|error| wrong(&error_chain(&error)))?;
+                let tls = ClientTls::without_certificate(file.text())
+                    .ok_or_else(|| wrong("it has no PEM certificate"))?;
+                connect_tls(resolve(address).await?, &tls).await.map_err(Trouble::Silent)
+            }
             Endpoint::Tls { address, cert, key, ca } => {
                 let own = TlsState::load(ca, cert, key).map_err(|error| {
                     Error::Usage(format!("cannot load the client certificate: {}", error_chain(&error)))
@@ -178,13 +205,13 @@ enum Found {
 }
 
 /// Connects to the one of several places where the master is; while it moves, that is waited for.
-async fn find(places: &[Endpoint]) -> Result<Channel, Error> {
+async fn find(places: &[Endpoint], headers: &Arc<HeaderMap>) -> Result<Channel, Error> {
     if let [only] = places {
         return only.connect().await;
     }
     let since = Instant::now();
     loop {
-        let (is_moving, found) = find_once(places).await;
+        let (is_moving, found) = find_once(places, headers).await;
         if found.is_ok() || !is_moving || since.elapsed() > ELECTION_LIMIT {
             return found;
         }
@@ -193,9 +220,9 @@ async fn find(places: &[Endpoint]) -> Result<Channel, Error> {
 }
 
 /// Asks all places at once, so that a host that is down costs no time. Also gives whether the master is moving.
-async fn find_once(places: &[Endpoint]) -> (bool, Result<Channel, Error>) {
+async fn find_once(places: &[Endpoint], headers: &Arc<HeaderMap>) -> (bool, Result<Channel, Error>) {
     let mut asked: FuturesUnordered<_> =
-        places.iter().map(|place| async move { (place, look(place).await) }).collect();
+        places.iter().map(|place| async move { (place, look(place, headers).await) }).collect();
     let (mut other, mut is_moving, mut troubles) = (None, false, Vec::new());
     loop {
         // A host that is frozen says nothing for long, and need not be waited for when others say that the master changes.
@@ -217,13 +244,13 @@ async fn find_once(places: &[Endpoint]) -> (bool, Result<Channel, Error>) {
     (is_moving, other.ok_or_else(none))
 }
 
-async fn look(place: &Endpoint) -> Found {
+async fn look(place: &Endpoint, headers: &Arc<HeaderMap>) -> Found {
     let channel = match place.dial().await {
         Ok(channel) => channel,
         Err(Trouble::Silent(error)) => return Found::None(Error::Unreachable(error.cause.to_string())),
         Err(Trouble::Wrong(error)) => return Found::None(error),
     };
-    let mut queries = QueryServiceClient::new(channel.clone());
+    let mut queries = QueryServiceClient::new(Line::new(channel.clone(), headers.clone()));
     let silent = |_| Status::deadline_exceeded("no reply");
     let asked = timeout(CONNECT_LIMIT, queries.get_cluster(GetClusterRequest {})).await.map_err(silent);
     match asked.and_then(|answer| answer) {
@@ -245,8 +272,8 @@ async fn look(place: &Endpoint) -> Found {
 pub struct Master {
     places: Arc<[Endpoint]>,
     channel: Arc<RwLock<Channel>>,
-    /// For whom a gateway asks.
-    asks_for: Option<Arc<Forwarded>>,
+    /// The token, or for whom a gateway asks.
+    headers: Arc<HeaderMap>,
 }
 
 impl Master {
@@ -255,15 +282,38 @@ impl Master {
     /// # Errors
     /// When what is given makes no sense, or no master is reached.
     pub async fn connect(connection: impl Into<Connection>) -> Result<Self, Error> {
+        let headers = Arc::new(token::from_env(|name| std::env::var_os(name))?);
         let places = endpoints(&connection.into(), |name| std::env::var_os(name))?;
-        let channel = find(&places).await?;
-        Ok(Master { places: places.into(), channel: Arc::new(RwLock::new(channel)), asks_for: None })
+        let channel = find(&places, &headers).await?;
+        Ok(Master { places: places.into(), channel: Arc::new(RwLock::new(channel)), headers })
     }
 
     /// The same connection, on which somebody else is asked for: the master lets gateways do so, and goes by the lower of both roles.
     #[must_use]
     pub fn asking_for(&self, person: Forwarded) -> Self {
-        Self { asks_for: Some(Arc::new(person)), ..self.clone() }
+        self.with_headers(|headers| {
+            headers.remove(AUTHORIZATION);
+            headers.insert(FORWARDED, person.to_value());
+        })
+    }
+
+    /// Returns the same connection with the rights of an API token or a session, in place of its own.
+    #[must_use]
+    pub fn with_token(&self, secret: &str) -> Self {
+        self.with_headers(|headers| headers.extend(token::headers(secret)))
+    }
+
+    /// Returns the same connection, on which a gateway reports where its user is.
+    #[must_use]
+    pub fn with_client_address(&self, address: IpAddr) -> Self {
+        let value = HeaderValue::try_from(address.to_string()).expect("an address is ASCII");
+        self.with_headers(|headers| drop(headers.insert(CLIENT_ADDRESS, value)))
+    }
+
+    fn with_headers(&self, change: impl FnOnce(&mut HeaderMap)) -> Self {
+        let mut changed = self.clone();
+        change(Arc::make_mut(&mut changed.headers));
+        changed
     }
 
     /// Whether the master may be at another of the places that were given.
@@ -274,14 +324,24 @@ impl Master {
     /// Looks for the master at all places that were given; where there is none, the connection stays as it is.
     pub async fn look_again(&self) {
         if self.may_be_elsewhere()
-            && let Ok(channel) = find(&self.places).await
+            && let Ok(channel) = find(&self.places, &self.headers).await
         {
             *lock_write(&self.channel) = channel;
         }
     }
 
     fn line(&self) -> Line {
-        Line::new(lock_read(&self.channel).clone(), self.asks_for.as_deref())
+        Line::new(lock_read(&self.channel).clone(), self.headers.clone())
+    }
+
+    /// Returns the client of projects, users, grants and the audit trail.
+    pub fn access(&self) -> AccessServiceClient<Line> {
+        AccessServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client by which a gateway logs its users in.
+    pub fn logins(&self) -> LoginServiceClient<Line> {
+        LoginServiceClient::new(self.line())
     }
 
     pub fn operations(&self) -> OperationServiceClient<Line> {

@@ -15,6 +15,7 @@ mod old_master;
 pub mod request;
 pub mod suggestions;
 pub mod sums;
+mod token;
 pub mod vnc;
 pub mod words;
 pub mod workflow;

@@ -1,9 +1,11 @@
-//! The channel to the master, which adds the identity of a gateway's user to each call.
+//! The channel to the master, which adds a token, or the identity of a gateway's user, to each call.
 
-use std::task::{Context, Poll};
+use std::{
+    sync::Arc,
+    task::{Context, Poll},
+};
 
-use http::HeaderValue;
-use muster_proto::transport::{FORWARDED, Forwarded};
+use http::HeaderMap;
 use tonic::{body::Body, transport::Channel};
 use tower::Service;
 
@@ -11,12 +13,12 @@ use tower::Service;
 #[derive(Debug, Clone)]
 pub struct Line {
     channel: Channel,
-    asks_for: Option<HeaderValue>,
+    headers: Arc<HeaderMap>,
 }
 
 impl Line {
-    pub(crate) fn new(channel: Channel, asks_for: Option<&Forwarded>) -> Self {
-        Self { channel, asks_for: asks_for.map(Forwarded::to_value) }
+    pub(crate) fn new(channel: Channel, headers: Arc<HeaderMap>) -> Self {
+        Self { channel, headers }
     }
 }
 
@@ -30,9 +32,7 @@ impl Service<http::Request<Body>> for Line {
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
-        if let Some(asks_for) = &self.asks_for {
-            request.headers_mut().insert(FORWARDED, asks_for.clone());
-        }
+        request.headers_mut().extend(HeaderMap::clone(&self.headers));
         self.channel.call(request)
     }
 }

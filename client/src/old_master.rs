@@ -59,6 +59,14 @@ pub(crate) async fn adapted(master: &Master, request: SubmitRequest) -> Result<S
 /// Names the fields that are set, and that a master of 0.2.0 would skip.
 fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
     let own = match request.operation.as_ref().and_then(|it| it.operation.as_ref()) {
+        Some(
+            Operation::InstanceAdd(v1::InstanceAdd { project: Some(_), .. })
+            | Operation::InstanceModify(v1::InstanceModify { project: Some(_), .. })
+            | Operation::ClientCertificateSign(v1::ClientCertificateSign { project: Some(_), .. }),
+        ) => Some("project"),
+        Some(Operation::InstanceMultiAlloc(op)) => {
+            op.instances.iter().find_map(|it| it.project.as_ref()).map(|_| "project")
+        }
         Some(Operation::InstanceAdd(op)) => op.clone_of.as_ref().map(|_| "clone_of"),
         Some(Operation::BackupRemove(op)) => op.uuid.as_ref().map(|_| "uuid"),
         Some(

@@ -30,11 +30,14 @@ fn skipped_by(release: &str) -> BTreeSet<String> {
 fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
     let handled = [
         "BackupRemove.uuid",
+        "ClientCertificateSign.project",
         // Without it, that master refuses the user data.
         "CloudInitChange.any_user_data",
         "DefaultsChange.copy_bandwidth",
         "DisksReplace.auto",
         "InstanceAdd.clone_of",
+        "InstanceAdd.project",
+        "InstanceModify.project",
         "SubmitRequest.copy_bandwidth",
     ];
     assert_eq!(
