@@ -9,7 +9,7 @@ use clap_complete::{
     engine::{ArgValueCandidates, CompletionCandidate},
     env::{Bash, Fish, Shells, Zsh},
 };
-use muster_proto::v1::{ListInstancesRequest, ListNodesRequest};
+use muster_proto::v1::{ListInstancesRequest, ListNodesRequest, ListProjectsRequest};
 
 use crate::{
     args::{self, ConnectionFlags, ShellValue},
@@ -55,6 +55,7 @@ fn with_names(command: Command) -> Command {
     let command = command.mut_args(|argument| {
         match argument.get_value_names().and_then(|names| names.first()).map_or("", |name| name.as_str()) {
             "INSTANCE" => argument.add(ArgValueCandidates::new(instances)),
+            "PROJECT" => argument.add(ArgValueCandidates::new(projects)),
             "NODE" | "NODE[:NODE]" => argument.add(ArgValueCandidates::new(nodes)),
             // Such as yes|no.
             words if words.contains('|') => {
@@ -74,6 +75,13 @@ fn instances() -> Vec<CompletionCandidate> {
     names(async |master: Master| {
         let answer = master.queries().list_instances(ListInstancesRequest::default()).await.ok()?;
         Some(answer.into_inner().instances.into_iter().map(|instance| instance.name).collect())
+    })
+}
+
+fn projects() -> Vec<CompletionCandidate> {
+    names(async |master: Master| {
+        let answer = master.access().list_projects(ListProjectsRequest::default()).await.ok()?;
+        Some(answer.into_inner().projects.into_iter().map(|project| project.name).collect())
     })
 }
 

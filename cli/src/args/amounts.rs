@@ -76,6 +76,11 @@ pub(super) fn count(text: &str) -> Result<u32, String> {
     whole(text).ok_or_else(|| "it must be a whole number, such as 7".to_owned())
 }
 
+/// Parses the number of an entry in the audit trail.
+pub(super) fn entry_number(text: &str) -> Result<u64, String> {
+    whole(text).ok_or_else(|| "it must be the number of an entry, as shown by -o +number".to_owned())
+}
+
 /// A number of rows.
 pub(super) fn rows(text: &str) -> Result<u32, String> {
     in_range(text, 1, 10_000)

@@ -8,16 +8,18 @@ use muster_core::{
     hooks::{ExitCodes, HooksVersion, OnTimeout, OnUnreachable},
     hypervisor::HypervisorKind,
     master_address::MasterIp,
-    names::{ClientName, ClusterName, NodeName},
+    names::{ClientName, ClusterName, NodeName, ProjectName},
     node_access::FilePath,
     ops::{Change, OnErrorChange},
     params::{Accel, NicParams, ParamChange},
 };
 
 use super::{
+    audit::AuditFlags,
     common::{AsJson, ListFlags, OperationFlags},
     ganeti::{self, NoPrompt},
     maintenance::RollFlags,
+    oidc::OidcVerb,
     params::{DefaultsFlags, PolicyFlags},
     placement::{BalanceFlags, CapacityFlags},
     reconcile::ReconcileFlags,
@@ -81,6 +83,12 @@ Examples:
     /// Manage certificates of remote clients
     #[command(subcommand)]
     ClientCert(ClientCertVerb),
+    /// Configure single sign-on for the console
+    #[command(subcommand)]
+    Oidc(OidcVerb),
+    /// Search the audit trail, newest first (admin only)
+    #[command(after_help = "Example: gnt-cluster audit --user alice --since 24h --result refused")]
+    Audit(Box<AuditFlags>),
     /// Run a program on nodes; the cluster's parameters must allow it
     Command(CommandFlags),
     /// Copy files to nodes; the cluster's parameters must allow them
@@ -284,6 +292,9 @@ pub(crate) enum ClientCertVerb {
         /// Allow it to act on behalf of its logged-in users, as muster-web does; the lower of the two roles applies
         #[arg(long)]
         gateway: bool,
+        /// Give it the role only in this project [default: on the whole cluster]
+        #[arg(long, value_parser = super::project::name)]
+        project: Option<ProjectName>,
         /// Directory for the three files
         #[arg(long, value_name = "DIR", default_value = ".")]
         out: PathBuf,

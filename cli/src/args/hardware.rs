@@ -4,7 +4,7 @@ use clap::{ArgGroup, Args};
 use muster_core::{
     devices::{DeviceChange, DiskSettings, NicSettings},
     disk_template::DiskTemplate,
-    names::{InstanceName, NetworkName, NodeName, OsName},
+    names::{InstanceName, NetworkName, NodeName, OsName, ProjectName},
     ops::{Change, IpChange},
     storage::PoolName,
     tags::Tag,
@@ -77,6 +77,9 @@ pub(crate) struct NewInstance {
     /// The instance's name
     #[arg(value_parser = values::instance)]
     pub(crate) name: InstanceName,
+    /// Its project [default: that of its source, else your only project, else default]
+    #[arg(long, value_parser = super::project::name)]
+    pub(crate) project: Option<ProjectName>,
     /// Disk template
     #[arg(short = 't', long, value_parser = values::disk_template(), ignore_case = true)]
     pub(crate) disk_template: Option<DiskTemplate>,
@@ -125,7 +128,7 @@ pub(crate) struct NewInstance {
 #[derive(Debug, Clone, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
     ["memory", "vcpus", "ip", "network", "be", "hv", "os_params", "disks", "nics", "os", "disk_template", "pool", "offline", "online",
-        "os_parameters_private"]
+        "os_parameters_private", "project"]
 ).args(CloudInitFlags::IDS))]
 pub(crate) struct InstanceChanges {
     /// The instances, one job each; a change of disks or NICs takes one instance
@@ -144,6 +147,9 @@ pub(crate) struct InstanceChanges {
     /// Image or OS definition; nothing is reinstalled
     #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
     pub(crate) os: Option<OsName>,
+    /// Move it to this project, with its snapshots and backups (admin only)
+    #[arg(long, value_parser = super::project::name)]
+    pub(crate) project: Option<ProjectName>,
     /// Move all disks to this storage pool, also while the instance runs
     #[arg(long, value_parser = values::pool)]
     pub(crate) pool: Option<PoolName>,

@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use muster_core::names::NodeName;
+use muster_core::{certificates::ClientRole, names::NodeName};
 
 use super::{
+    caller::CallerFlags,
     common::AsJson,
     hook_runs::{ScriptPath, script_path},
     since::{Since, since},
@@ -43,6 +44,11 @@ pub(crate) struct RehearseFlags {
     pub(crate) cases: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) which: CaseFlags,
+    #[command(flatten)]
+    pub(crate) caller: CallerFlags,
+    /// That caller's role; grants are not consulted [default: operator]
+    #[arg(long, value_name = "ROLE", value_parser = values::client_role(), requires = "as_caller")]
+    pub(crate) as_role: Option<ClientRole>,
     /// Overlay DIR on the sandbox, for example to stub programs that need a network or a daemon; may be repeated
     #[arg(long, value_name = "DIR")]
     pub(crate) over: Vec<PathBuf>,

@@ -7,6 +7,7 @@ use muster_core::hooks::HooksVersion;
 use muster_core::names::NodeName;
 
 use super::{
+    caller::CallerFlags,
     common::{AsJson, ListFlags},
     hook_cases::{CaseFlags, RehearseFlags},
     hook_policy::PolicyVerb,
@@ -30,6 +31,7 @@ pub(crate) enum HooksVerb {
 Examples:
   gnt-hooks explain instance add -t file -n node1 -s 64M -o none web1
   gnt-hooks explain --json instance failover web1
+  gnt-hooks explain --as password:alice instance remove web1
   gnt-hooks explain --new-master node2 cluster master-failover
 
 Values that are unknown until the operation is submitted, such as GANETI_JOB_ID, are shown in <angle brackets>.")]
@@ -132,6 +134,8 @@ pub(crate) struct ExplainFlags {
     /// For cluster master-failover: the node that would become the master
     #[arg(long, value_name = "NODE", value_parser = values::node)]
     pub(crate) new_master: Option<NodeName>,
+    #[command(flatten)]
+    pub(crate) caller: CallerFlags,
     #[command(flatten)]
     pub(crate) json: AsJson,
     /// The operation and its arguments, as you would type them after gnt

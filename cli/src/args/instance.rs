@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand};
 use muster_core::{
     devices::DeviceRef,
-    names::{InstanceName, NodeName, OsName, SnapshotName},
+    names::{InstanceName, NodeName, OsName, ProjectName, SnapshotName},
     storage::PoolName,
 };
 
@@ -135,6 +135,9 @@ pub(crate) enum InstanceOperation {
     BatchCreate {
         /// A list of objects with the remote API's parameters of a new instance; - reads standard input
         file: PathBuf,
+        /// The project of the instances that name none
+        #[arg(long, value_parser = super::project::name)]
+        project: Option<ProjectName>,
         #[command(flatten)]
         placement: PlacementFlags,
         #[command(flatten)]

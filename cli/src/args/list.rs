@@ -8,6 +8,7 @@ use muster_core::{
 
 use super::{
     common::{AsJson, ListFlags},
+    project::ProjectFilter,
     values,
 };
 
@@ -64,6 +65,8 @@ pub(crate) enum InstanceQuery {
         /// Only these instances, in this order; or globs, or a filter
         #[arg(value_name = "INSTANCE", value_parser = selector(values::instance))]
         names: Vec<Selector>,
+        #[command(flatten)]
+        project: ProjectFilter,
         /// Query the nodes now instead of showing their last report
         #[arg(long)]
         live: bool,
@@ -199,6 +202,8 @@ pub(crate) enum BackupQuery {
         #[arg(long = "node", short = 'n', value_name = "NODE", value_parser = values::node, num_args = 1)]
         nodes: Vec<NodeName>,
         #[command(flatten)]
+        project: ProjectFilter,
+        #[command(flatten)]
         list: ListFlags,
     },
     /// List the fields that `list` can print and filter by
@@ -213,6 +218,8 @@ pub(crate) enum JobQuery {
         /// Only these jobs, in this order
         #[arg(value_name = "ID", value_parser = values::job, allow_negative_numbers = true)]
         ids: Vec<u64>,
+        #[command(flatten)]
+        project: ProjectFilter,
         #[command(flatten)]
         states: JobStateFlags,
         #[command(flatten)]

@@ -5,12 +5,15 @@
 
 mod amounts;
 mod any_case;
+pub(crate) mod audit;
 mod backup;
+mod caller;
 mod cloud_init;
 mod cluster;
 mod common;
 mod console;
 mod ganeti;
+pub(crate) mod grant;
 mod group;
 mod hardware;
 mod hint_table;
@@ -27,11 +30,13 @@ mod list;
 pub(crate) mod maintenance;
 mod network;
 mod node;
+pub(crate) mod oidc;
 mod os;
 mod params;
 mod placement;
 mod policy_setting;
 mod program;
+pub(crate) mod project;
 pub(crate) mod reconcile;
 mod redact;
 pub(crate) mod schedule;
@@ -41,6 +46,8 @@ mod site;
 pub(crate) mod snapshot;
 mod storage;
 mod tags;
+pub(crate) mod token;
+pub(crate) mod user;
 mod values;
 mod watcher;
 mod web;
@@ -156,6 +163,18 @@ pub(crate) enum Group {
     /// Hook scripts: list, explain, check and distribute them
     #[command(subcommand)]
     Hooks(HooksVerb),
+    /// Projects: quotas and resources of teams
+    #[command(subcommand)]
+    Project(project::ProjectVerb),
+    /// The cluster's users: add and list them, set passwords and groups
+    #[command(subcommand)]
+    User(user::UserVerb),
+    /// Grants: roles of users and groups, on the cluster or in a project
+    #[command(subcommand)]
+    Grant(grant::GrantVerb),
+    /// API tokens: create, list and revoke them
+    #[command(subcommand)]
+    Token(token::ApiTokenVerb),
     /// The web console on this host: add, list and remove its users
     #[command(subcommand)]
     Web(WebVerb),
@@ -190,7 +209,7 @@ pub(crate) struct CommandLine {
 type Link = (&'static str, fn() -> Command, fn(ArgMatches) -> Result<CommandLine, clap::Error>);
 
 /// The links, each named after a group.
-const LINKS: [Link; 12] = [
+const LINKS: [Link; 16] = [
     ("gnt-cluster", Linked::<ClusterVerb>::command, |matches| linked(matches, Group::Cluster)),
     ("gnt-node", Linked::<NodeVerb>::command, |matches| linked(matches, Group::Node)),
     ("gnt-instance", Linked::<InstanceVerb>::command, |matches| linked(matches, Group::Instance)),
@@ -202,6 +221,10 @@ const LINKS: [Link; 12] = [
     ("gnt-storage", Linked::<StorageVerb>::command, |matches| linked(matches, Group::Storage)),
     ("gnt-os", Linked::<OsVerb>::command, |matches| linked(matches, Group::Os)),
     ("gnt-hooks", Linked::<HooksVerb>::command, |matches| linked(matches, Group::Hooks)),
+    ("gnt-project", Linked::<project::ProjectVerb>::command, |matches| linked(matches, Group::Project)),
+    ("gnt-user", Linked::<user::UserVerb>::command, |matches| linked(matches, Group::User)),
+    ("gnt-grant", Linked::<grant::GrantVerb>::command, |matches| linked(matches, Group::Grant)),
+    ("gnt-token", Linked::<token::ApiTokenVerb>::command, |matches| linked(matches, Group::Token)),
     ("gnt-web", Linked::<WebVerb>::command, |matches| linked(matches, Group::Web)),
 ];
 

@@ -7,6 +7,7 @@ use muster_client::{
     request::{new_instance::parse_batch, params::Params},
 };
 use muster_core::{
+    names::ProjectName,
     ops::{InstanceMultiAlloc, PlacementOptions},
     text::visible_line,
 };
@@ -23,6 +24,7 @@ pub(super) async fn read(
     master: &Master,
     path: &Path,
     placement: PlacementOptions,
+    project: Option<ProjectName>,
 ) -> Result<InstanceMultiAlloc, Failure> {
     let invalid = |why: &dyn Display| {
         Failure::Usage(visible_line(&format!("invalid batch file {}: {why}", path.display())))
@@ -35,9 +37,10 @@ pub(super) async fn read(
     }
     let cluster = answer(master.queries().get_cluster(GetClusterRequest::default())).await?;
     let mut params = Params::new(&[], &json!({ "instances": instances }));
-    let batch = parse_batch(&mut params, &cluster, &placement.into()).map_err(|why| invalid(&why))?;
+    let mut batch = parse_batch(&mut params, &cluster, &placement.into()).map_err(|why| invalid(&why))?;
     // The conversion of the whole list would not name the entry.
-    for (index, entry) in batch.instances.iter().enumerate() {
+    for (index, entry) in batch.instances.iter_mut().enumerate() {
+        entry.project = entry.project.take().or_else(|| project.clone().map(Into::into));
         InstanceMultiAlloc::try_from(v1::InstanceMultiAlloc { instances: vec![entry.clone()] })
             .map_err(|why| invalid(&format!("instances[{index}]: {}", error_chain(&why))))?;
     }

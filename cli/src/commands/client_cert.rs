@@ -31,12 +31,18 @@ const RESULT_CA: &str = "ca_pem";
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: ClientCertVerb) -> Result<(), Failure> {
     match verb {
-        ClientCertVerb::Sign { name, role, gateway, out, operation } => {
+        ClientCertVerb::Sign { name, role, gateway, project, out, operation } => {
             let files = Files::new(&out, name.as_str())?;
             let master = Master::connect(connection).await?;
             files.check_ca(&cluster::get(&master).await?.uuid)?;
             let (name, role) = (name.to_string(), role.as_str().to_owned());
-            let wanted = ClientCertificateSign { name, role, gateway, csr_der: Vec::new() };
+            let wanted = ClientCertificateSign {
+                name,
+                role,
+                gateway,
+                project: project.map(Into::into),
+                csr_der: Vec::new(),
+            };
             sign(&master, wanted, &files, &operation).await
         }
         ClientCertVerb::Ca => {
@@ -44,8 +50,12 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClientCertVerb) -> R
             print(&cluster.ca_pem)
         }
         ClientCertVerb::List(list) => {
-            let selection = select(CLIENT_FIELDS, CLIENT_DEFAULT, &list)?;
-            let cluster = cluster::get(&Master::connect(connection).await?).await?;
+            let mut selection = select(CLIENT_FIELDS, CLIENT_DEFAULT, &list)?;
+            let cluster = cluster::get_whole(&Master::connect(connection).await?).await?;
+            // Without its project, a role would read as one on the whole cluster.
+            if list.output.is_none() && cluster.clients.iter().any(|client| client.project.is_some()) {
+                selection = select(CLIENT_FIELDS, &[CLIENT_DEFAULT, &["project"]].concat(), &list)?;
+            }
             print(&selection.render(&cluster.clients)?)
         }
         ClientCertVerb::Revoke { name, operation } => {

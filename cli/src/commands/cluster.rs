@@ -21,7 +21,7 @@ use serde_json::json;
 use tonic::Response;
 
 use super::{
-    backup_store, client_cert, cloud_init, maintenance, master_failover, node_command,
+    audit, backup_store, client_cert, cloud_init, maintenance, master_failover, node_command, oidc,
     operation::{self, OperationBatch},
     placement, reconcile, tags, verify, warn_if_given, watcher,
 };
@@ -42,10 +42,11 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
     match verb {
         ClusterVerb::Info(output) => {
             let cluster = get(&Master::connect(connection).await?).await?;
-            if output.json {
-                print_json(&render::cluster_json(&cluster))
-            } else {
-                print(&render::cluster_text(&cluster))
+            match (cluster.caller_confined, output.json) {
+                (false, true) => print_json(&render::cluster_json(&cluster)),
+                (false, false) => print(&render::cluster_text(&cluster)),
+                (true, true) => print_json(&render::confined_json(&cluster)),
+                (true, false) => print(&render::confined_text(&cluster)),
             }
         }
         ClusterVerb::Verify(flags) => verify::run(connection, &flags).await,
@@ -74,6 +75,8 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
             backup_store::export_keys(&Master::connect(connection).await?, &flags).await
         }
         ClusterVerb::ClientCert(verb) => client_cert::run(connection, verb).await,
+        ClusterVerb::Oidc(verb) => oidc::run(connection, verb).await,
+        ClusterVerb::Audit(flags) => audit::run(connection, *flags).await,
         ClusterVerb::Command(flags) => {
             node_command::command(&Master::connect(connection).await?, flags).await
         }
@@ -134,7 +137,9 @@ async fn check_hypervisor(connection: &ConnectionFlags, expected: HypervisorKind
 /// The operation that a verb asks for; `None` for one that is none, or makes keys on this host for it.
 pub(super) fn asked(verb: ClusterVerb) -> Result<Option<OperationBatch>, Failure> {
     Ok(match verb {
+        ClusterVerb::Oidc(verb) => oidc::asked(verb)?,
         ClusterVerb::Info(_)
+        | ClusterVerb::Audit(_)
         | ClusterVerb::Getmaster(_)
         | ClusterVerb::VerifyDisks(_)
         | ClusterVerb::Balance(_)
@@ -229,6 +234,13 @@ fn defaults_change(flags: &DefaultsFlags, short: &GuestParameters) -> Result<Def
 /// Asks for the cluster.
 pub(super) async fn get(master: &Master) -> Result<ClusterInfo, Failure> {
     Ok(answer(master.queries().get_cluster(GetClusterRequest {})).await?)
+}
+
+/// Fetches the cluster for settings that a confined caller does not get, which must not be shown as empty.
+pub(super) async fn get_whole(master: &Master) -> Result<ClusterInfo, Failure> {
+    Some(get(master).await?).filter(|cluster| !cluster.caller_confined).ok_or_else(|| {
+        Failure::Refused("not allowed: this command requires a role on the whole cluster".to_owned())
+    })
 }
 
 /// Asks the master, and where this host has none, the facts that its node daemon keeps.

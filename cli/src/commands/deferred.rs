@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use muster_client::{Master, answer};
 use muster_core::{
-    names::{GroupName, InstanceName, NetworkName},
+    names::{GroupName, InstanceName, NetworkName, ProjectName},
     ops::{
         InstanceAdd, InstanceReboot, InstanceShutdown, InstanceStart, NetworkConnect, NetworkDisconnect,
         NodeFailover, Op, PlacementOptions, RebootKind,
@@ -75,7 +75,7 @@ pub(super) enum Deferred {
     /// A creation that the cluster's defaults complete.
     Add(Box<InstanceAdd>),
     /// The file of `batch-create`.
-    Batch(PathBuf, PlacementOptions),
+    Batch(PathBuf, PlacementOptions, Option<ProjectName>),
     ConnectAll(NetworkName, NicParameters),
     DisconnectAll(NetworkName),
 }
@@ -98,8 +98,8 @@ impl Deferred {
                 return on_each(master, selection, &Action::Reboot { kind, shutdown_timeout_s }).await;
             }
             Deferred::Add(add) => vec![instance::add::with_defaults(master, *add).await?.into()],
-            Deferred::Batch(file, placement) => {
-                vec![batch_create::read(master, &file, placement).await?.into()]
+            Deferred::Batch(file, placement, project) => {
+                vec![batch_create::read(master, &file, placement, project).await?.into()]
             }
             Deferred::ConnectAll(network, link) => {
                 let connected = connected_groups(master, &network).await?;

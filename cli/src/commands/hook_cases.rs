@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use muster_client::{Master, answer};
-use muster_core::rehearse::HookCase;
+use muster_core::{access::Caller, hooks::OPERATION_VARIABLE, rehearse::HookCase};
 use muster_host::error_chain;
 use muster_proto::v1::ListHookCasesRequest;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     args::{CaseFlags, ConnectionFlags, Since},
     exit::Failure,
-    output::print,
+    output::{access::caller_json, print},
 };
 
 /// A reader that fetches recorded cases page by page.
@@ -50,6 +50,23 @@ impl Recorded {
         let cases = part.cases.into_iter().map(HookCase::try_from);
         cases.collect::<Result<_, _>>().map(Some).map_err(unknown)
     }
+}
+
+/// Replaces the submitter of a case, in its variables and its operation file.
+pub(super) fn with_caller(mut case: HookCase, caller: Option<&Caller>) -> HookCase {
+    let Some(caller) = caller else { return case };
+    // A job from before 0.3.0 has no project.
+    let project = case.env.get("PROJECT").unwrap_or_default().to_owned();
+    case.env = case.env.with(caller.env()).set("JOB_USER", caller.job_user()).set("PROJECT", project);
+    if let Some(text) = case.files.get_mut(OPERATION_VARIABLE)
+        && let Ok(mut file) = serde_json::from_str::<Value>(text)
+        && let Some(Value::Object(job)) = file.get_mut("job")
+    {
+        job.insert("user".to_owned(), caller.job_user().into());
+        job.insert("caller".to_owned(), caller_json(&caller.into()));
+        *text = file.to_string();
+    }
+    case
 }
 
 /// The format of the file that `gnt-hooks cases` prints and `gnt-hooks rehearse --cases` reads.

@@ -1,11 +1,10 @@
 //! Implementation of `gnt-hooks policy`.
 
-use muster_client::{Master, answer};
+use muster_client::Master;
 use muster_core::{
     hooks::DirectoryPolicy,
     ops::{ClusterModify, DirectoryChange, HookLimitsChange},
 };
-use muster_proto::v1::GetClusterRequest;
 
 use super::operation::{self, OperationBatch};
 use crate::{
@@ -20,7 +19,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: PolicyVerb) -> Resul
             // Wrong usage is reported without a master.
             select(render::FIELDS, render::DEFAULT, &list)?;
             let master = Master::connect(connection).await?;
-            let cluster = answer(master.queries().get_cluster(GetClusterRequest {})).await?;
+            let cluster = super::cluster::get_whole(&master).await?;
             let rows = render::rows(cluster.hooks.unwrap_or_default());
             print(&select(render::FIELDS, &render::default_for(&rows), &list)?.render(&rows)?)
         }

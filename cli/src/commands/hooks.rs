@@ -1,6 +1,6 @@
 //! Dispatch of the `gnt-hooks` verbs, and the implementation of `list` and `explain`.
 
-use muster_client::{Master, answer};
+use muster_client::{Master, answer, require_release};
 use std::time::Duration;
 
 use muster_core::hooks::HooksVersion;
@@ -113,6 +113,10 @@ pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch
         Group::Storage(verb) => super::storage::asked(verb)?,
         Group::Import(source) => super::import::asked(source),
         Group::Os(verb) => os::asked(verb)?,
+        Group::Project(verb) => super::project::asked(verb)?,
+        Group::User(verb) => super::user::asked(verb)?,
+        Group::Grant(verb) => super::grant::asked(verb),
+        Group::Token(verb) => super::token::asked(verb)?,
         Group::Job(_) | Group::Filter(_) | Group::Hooks(_) | Group::Web(_) | Group::Program(_) => None,
     };
     let asked = asked.ok_or_else(|| {
@@ -127,6 +131,8 @@ pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch
 async fn explain(outer: &ConnectionFlags, flags: ExplainFlags) -> Result<(), Failure> {
     let (inner, mut asked) = asked(&flags.operation)?;
     let master = Master::connect(&inner.or(outer)).await?;
+    let as_caller = flags.caller.caller().as_ref().map(Into::into);
+    require_release(&master, "0.3.0", as_caller.as_ref().map(|_| "--as").as_slice()).await?;
     asked.resolve(&master).await?;
     let mut explained = Vec::new();
     for operation in asked.operations {
@@ -134,6 +140,7 @@ async fn explain(outer: &ConnectionFlags, flags: ExplainFlags) -> Result<(), Fai
             operation: Some(operation),
             reason: asked.flags.reason.clone().unwrap_or_default(),
             dry_run: asked.flags.dry_run,
+            as_caller: as_caller.clone(),
             new_master: flags.new_master.clone().map(Into::into),
         };
         explained.push(answer(master.queries().explain(request)).await?);

@@ -108,7 +108,7 @@ async fn rehearsed(master: &Master, nodes: Vec<NodeName>, force: bool) -> Result
     let begin = RehearseBegin { with_set: true, ..RehearseBegin::default() };
     let cases = ListHookCasesRequest { since_ms: Some(REHEARSED.ms()), ..ListHookCasesRequest::default() };
     let mut output = Output::new(false);
-    if on_nodes(master, OnNodes { begin, files, cases, nodes }, &mut output).await? {
+    if on_nodes(master, OnNodes { begin, files, cases, nodes, caller: None }, &mut output).await? {
         print(&output.end())?;
     } else {
         note("note: nothing was rehearsed: no job ran hooks on those nodes in the last 30 days");

@@ -114,8 +114,8 @@ fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
                 false => OperationBatch::one(add, operation),
             }
         }
-        InstanceOperation::BatchCreate { file, placement, operation } => {
-            OperationBatch::deferred(Deferred::Batch(file, placement.into()), operation)
+        InstanceOperation::BatchCreate { file, project, placement, operation } => {
+            OperationBatch::deferred(Deferred::Batch(file, placement.into(), project), operation)
         }
         InstanceOperation::Remove { name, force, timeout, operation } => {
             let subject = Subject::Removed(name.clone());

@@ -2,9 +2,9 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use muster_client::{Master, answer};
+use muster_client::Master;
 use muster_core::ops::RollAction;
-use muster_proto::v1::{GetClusterRequest, RollInfo};
+use muster_proto::v1::RollInfo;
 use serde_json::json;
 
 use super::operation::{self, OperationBatch};
@@ -73,7 +73,7 @@ async fn report_stages(connection: &ConnectionFlags) -> Infallible {
 
 async fn status(connection: &ConnectionFlags) -> Result<Option<RollInfo>, Failure> {
     let master = Master::connect(connection).await?;
-    Ok(answer(master.queries().get_cluster(GetClusterRequest {})).await?.roll)
+    Ok(super::cluster::get_whole(&master).await?.roll)
 }
 
 fn status_text(RollInfo { done, current, stage, pending, job }: &RollInfo) -> String {

@@ -1,6 +1,7 @@
 //! Implementations of the verbs: one module for each command group, and the code that operations share.
 
 mod activate;
+mod audit;
 mod backup;
 mod backup_store;
 mod batch_create;
@@ -10,6 +11,7 @@ mod cluster;
 mod confirm;
 mod console;
 mod deferred;
+mod grant;
 mod group;
 mod hardware;
 mod hook_cases;
@@ -30,10 +32,12 @@ mod master_failover;
 mod network;
 mod node;
 mod node_command;
+mod oidc;
 mod old_master;
 mod operation;
 mod os;
 mod placement;
+mod project;
 mod reconcile;
 mod rehearse;
 mod schedule;
@@ -42,6 +46,8 @@ mod snapshot;
 mod storage;
 mod tag_files;
 mod tags;
+mod token;
+mod user;
 mod verify;
 mod watcher;
 mod web_start;
@@ -82,6 +88,10 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         Group::Import(source) => import::run(&connection, source).await,
         Group::Os(verb) => os::run(&connection, verb).await,
         Group::Hooks(verb) => hooks::run(&connection, verb).await,
+        Group::Project(verb) => project::run(&connection, verb).await,
+        Group::User(verb) => user::run(&connection, verb).await,
+        Group::Grant(verb) => grant::run(&connection, verb).await,
+        Group::Token(verb) => token::run(&connection, verb).await,
         Group::Web(WebVerb::User(verb)) => web_users::run(verb).await,
         Group::Program(ProgramVerb::Completions { shell, command }) => {
             print(&completions::script(shell, command.as_deref())?)

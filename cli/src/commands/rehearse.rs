@@ -10,6 +10,8 @@ use std::{
 
 use muster_client::{Master, answer};
 use muster_core::{
+    access::Caller,
+    certificates::ClientRole,
     names::NodeName,
     rehearse::{HookCase, RecordedCases, Report},
 };
@@ -28,7 +30,7 @@ use tokio::{
 };
 use tonic::{Code, Status};
 
-use super::hook_cases::{Recorded, request};
+use super::hook_cases::{Recorded, request, with_caller};
 use crate::{
     args::{ConnectionFlags, RehearseFlags},
     exit::Failure,
@@ -60,6 +62,8 @@ pub(super) struct OnNodes {
     pub(super) cases: ListHookCasesRequest,
     /// None for those where the recorded scripts ran.
     pub(super) nodes: Vec<NodeName>,
+    /// The caller that replaces the recorded ones.
+    pub(super) caller: Option<Caller>,
 }
 
 /// Tries the scripts; what is found is a failure.
@@ -87,6 +91,11 @@ pub(super) async fn run(connection: &ConnectionFlags, flags: RehearseFlags) -> R
     }
 }
 
+fn caller(flags: &RehearseFlags) -> Option<Caller> {
+    let role = flags.as_role.or(Some(ClientRole::Operator));
+    flags.caller.caller().map(|caller| Caller { role, ..caller })
+}
+
 /// What the flags ask for on this host.
 fn trial(file: &Path, flags: RehearseFlags) -> Result<Trial, Failure> {
     let wrong = |error: String| Failure::Usage(format!("{}: {error}", file.display()));
@@ -102,6 +111,7 @@ fn trial(file: &Path, flags: RehearseFlags) -> Result<Trial, Failure> {
             Failure::Usage(error.to_string())
         }
     })?;
+    let caller = caller(&flags);
     // Each on one of its nodes, the master where it is among them.
     let node = |case: HookCase| {
         let mut nodes = case.nodes.keys();
@@ -111,7 +121,7 @@ fn trial(file: &Path, flags: RehearseFlags) -> Result<Trial, Failure> {
             None => nodes.next(),
         };
         let node = node?.clone();
-        Some(NodeCase { case, node })
+        Some(NodeCase { case: with_caller(case, caller.as_ref()), node })
     };
     let is_wanted = |case: &HookCase| flags.which.job.is_none_or(|job| job == case.job);
     let cases = cases.into_iter().filter(is_wanted).filter_map(node).collect();
@@ -168,6 +178,7 @@ async fn with_progress<T>(output: &mut Output, next: impl Future<Output = T>) ->
 
 /// What the flags ask for on nodes.
 fn wanted(flags: RehearseFlags) -> Result<OnNodes, Failure> {
+    let caller = caller(&flags);
     let mut files = Vec::new();
     if let Some(set) = &flags.set {
         files.extend(sent_files(set, "set")?);
@@ -188,7 +199,7 @@ fn wanted(flags: RehearseFlags) -> Result<OnNodes, Failure> {
         ..RehearseBegin::default()
     };
     let nodes = flags.which.node.iter().cloned().collect();
-    Ok(OnNodes { begin, files, cases: request(flags.which), nodes })
+    Ok(OnNodes { begin, files, cases: request(flags.which), nodes, caller })
 }
 
 /// A directory as it travels, below a name.
@@ -252,7 +263,12 @@ async fn cases_by_node(
     let mut recorded = Recorded::new(master.clone(), wanted.cases.clone());
     let mut nodes: BTreeMap<NodeName, Vec<HookCase>> = BTreeMap::new();
     while let Some(part) = recorded.next().await? {
-        for mut case in part {
+        for case in part {
+            let mut case = with_caller(case, wanted.caller.as_ref());
+            if wanted.caller.is_some() && wanted.begin.with_set {
+                // The deployed scripts cannot be expected to repeat what they told another caller.
+                case.nodes.values_mut().for_each(BTreeMap::clear);
+            }
             for (node, answers) in std::mem::take(&mut case.nodes) {
                 let cases = nodes.entry(node.clone()).or_default();
                 if cases.len() < CASES_MAX {

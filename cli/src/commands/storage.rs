@@ -10,21 +10,31 @@ use muster_proto::v1::{ListPoolsRequest, PoolInfo};
 
 use super::operation::{self, OperationBatch};
 use crate::{
-    args::{ConnectionFlags, PoolSettings, StorageOperation, StorageVerb},
+    args::{AsJson, ConnectionFlags, ListFlags, PoolSettings, StorageOperation, StorageVerb},
     exit::Failure,
-    output::{fields::select, one_or_array, pools as render, print, print_json},
+    output::{
+        fields::{select, some_text, whole_object},
+        one_or_array, pools as render, print, print_json,
+    },
 };
 
 pub(super) async fn run(connection: &ConnectionFlags, verb: StorageVerb) -> Result<(), Failure> {
     match verb {
         StorageVerb::List { names, list } => {
-            let selection = select(render::FIELDS, render::DEFAULT, &list)?;
+            let mut selection = select(render::FIELDS, render::DEFAULT, &list)?;
             let pools = fetch(connection, &names).await?;
+            if list.output.is_none() && is_reduced(connection, &pools).await? {
+                let list = ListFlags { output: Some(render::CONFINED.join(",")), ..list };
+                selection = select(render::FIELDS, render::DEFAULT, &list)?;
+            }
             render::warn_of_problems(&pools);
             print(&selection.render(&pools)?)
         }
         StorageVerb::Info { names, json } => {
             let pools = fetch(connection, &names).await?;
+            if is_reduced(connection, &pools).await? {
+                return print_reduced(&pools, names.len(), json);
+            }
             if json.json {
                 return print_json(&one_or_array(pools.iter().map(render::pool_json).collect(), names.len()));
             }
@@ -43,6 +53,23 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: StorageVerb) -> Resu
             Ok(())
         }
     }
+}
+
+/// Tells whether the nodes' reports are missing because the caller is confined.
+async fn is_reduced(connection: &ConnectionFlags, pools: &[PoolInfo]) -> Result<bool, Failure> {
+    Ok(pools.iter().all(|pool| pool.reports.is_empty())
+        && super::cluster::get(&Master::connect(connection).await?).await?.caller_confined)
+}
+
+fn print_reduced(pools: &[PoolInfo], named: usize, output: AsJson) -> Result<(), Failure> {
+    let is_shown = |field: &str| render::CONFINED.contains(&field);
+    if output.json {
+        let object = |pool| {
+            whole_object(render::FIELDS, pool).into_iter().filter(|(field, _)| is_shown(field)).collect()
+        };
+        return print_json(&one_or_array(pools.iter().map(object).collect(), named));
+    }
+    print(&Vec::from_iter(pools.iter().map(|pool| some_text(render::FIELDS, pool, is_shown))).join("\n"))
 }
 
 async fn fetch(connection: &ConnectionFlags, names: &[PoolName]) -> Result<Vec<PoolInfo>, Failure> {

@@ -36,6 +36,7 @@ pub(super) async fn run(verb: UserVerb) -> Result<(), Failure> {
         UserVerb::Add { name, rights, password_file, no_start, host } => {
             let is_first = add(&config(&host)?.users, &name, rights, password_file.as_deref())?;
             print(&format!("added user {name} with {} rights\n", rights.as_str()))?;
+            note_admin(Some(rights));
             // Another configuration file is not the unit's.
             if is_first && !no_start && host.config.is_none() { web_start::start().await } else { Ok(()) }
         }
@@ -49,6 +50,7 @@ pub(super) async fn run(verb: UserVerb) -> Result<(), Failure> {
             let user =
                 User { password: password.unwrap_or(old.password), rights: rights.unwrap_or(old.rights) };
             editor.save(&name, Some(&user), None).map_err(failure)?;
+            note_admin(rights);
             print(&format!("changed user {name}\n"))
         }
         UserVerb::Remove { name, host } => {
@@ -62,6 +64,15 @@ pub(super) async fn run(verb: UserVerb) -> Result<(), Failure> {
             print(&format!("removed user {name}\n"))
         }
         UserVerb::List { list: flags, host } => list(&config(&host)?.users, &flags),
+    }
+}
+
+fn note_admin(rights: Option<Rights>) {
+    if rights == Some(Rights::Admin) {
+        note(
+            "note: a user of this file has at most the role of muster-web, by default operator; to administer from the \
+             console, use gnt-user add NAME and gnt-grant add --user NAME --role admin",
+        );
     }
 }
 
@@ -119,7 +130,7 @@ fn list(path: &Path, flags: &ListFlags) -> Result<(), Failure> {
 }
 
 /// Reads a password from a file, or else from the terminal or standard input, and hashes it.
-fn new_password(name: &str, file: Option<&Path>) -> Result<Password, Failure> {
+pub(super) fn new_password(name: &str, file: Option<&Path>) -> Result<Password, Failure> {
     let file = file.unwrap_or(Path::new("-"));
     let text = if file == Path::new("-") && io::stdin().is_terminal() {
         prompt(name)?

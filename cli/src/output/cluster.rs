@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::{
     defaults,
-    fields::{Field, Value, field, whole_object, whole_text},
+    fields::{Field, Value, field, whole_object, whole_text, yaml_entries},
     grouping::{by_key, distinct},
     hook_policy,
     scripts::script_json,
@@ -81,10 +81,30 @@ pub(crate) fn cluster_json(cluster: &ClusterInfo) -> Json {
             "name": client.name,
             "role": client.role,
             "gateway": client.gateway,
+            "project": client.project,
             "fingerprint": client.fingerprint,
             "ctime": rfc3339(client.created_ms),
         })).collect::<Vec<_>>(),
     })
+}
+
+/// The settings that the master shows to a confined caller.
+const CONFINED_FIELDS: &[Field<ClusterInfo>] = &[
+    field("name", "Name", |it: &ClusterInfo| Value::text(&it.name)),
+    field("uuid", "Uuid", |it: &ClusterInfo| Value::text(&it.uuid)),
+    field("master", "Master", |it: &ClusterInfo| Value::text(&it.master)),
+    field("version", "Version", |it: &ClusterInfo| Value::text(&it.version)),
+    field("hypervisor", "Hypervisor", |it: &ClusterInfo| Value::text(&it.hypervisor)),
+];
+
+pub(crate) fn confined_json(cluster: &ClusterInfo) -> Json {
+    let mut object = whole_object(CONFINED_FIELDS, cluster);
+    object.insert("defaults".to_owned(), defaults::json(cluster));
+    object.into()
+}
+
+pub(crate) fn confined_text(cluster: &ClusterInfo) -> String {
+    Yaml::map(yaml_entries(CONFINED_FIELDS, cluster, &[])).render() + &defaults::yaml(cluster).render()
 }
 
 fn policy_json(policy: &HookPolicy) -> Json {
@@ -192,6 +212,7 @@ pub(crate) const CLIENT_FIELDS: &[Field<ClientInfo>] = &[
     field("gateway", "Gateway", |client: &ClientInfo| Value::Bool(client.gateway)),
     field("ctime", "CTime", |client: &ClientInfo| Value::Time(client.created_ms)),
     field("fingerprint", "Fingerprint", |client: &ClientInfo| Value::text(&client.fingerprint)),
+    field("project", "Project", |client: &ClientInfo| Value::text(client.project())),
 ];
 
 /// Whether a check found an error.

@@ -14,7 +14,7 @@ pub(crate) const GANETI_DEFAULT: &[&str] = &["node", "export"];
 /// The fields that are added to either if a generation is listed.
 pub(crate) const OF_GENERATIONS: [&str; 4] = ["generation", "type", "stored", "schedule"];
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str = "size ctime shutdown path uuid generation type stored schedule consistency prefix owner owner_uuid missing";
+pub(crate) const OWN: &str = "size ctime shutdown path uuid generation type stored schedule consistency prefix owner owner_uuid missing project";
 
 /// All fields of an export.
 pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
@@ -69,4 +69,6 @@ pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
     .about(Kind::Text, "UUID of that instance, which may have been removed"),
     field("missing", "Missing", |export: &ExportInfo| Value::Bool(export.missing))
         .about(Kind::Bool, "Whether the node lacks its files"),
+    field("project", "Project", |export: &ExportInfo| Value::text(&export.project))
+        .about(Kind::Text, "Project to which it belongs"),
 ];

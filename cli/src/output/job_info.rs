@@ -53,8 +53,10 @@ fn state(job: &Job) -> String {
 
 /// Who asked for it, when, and the like; what is empty is left to `--json`.
 fn facts(job: &Job, verbose: bool) -> String {
-    const ALWAYS: [&str; 10] = [
+    const ALWAYS: [&str; 12] = [
         "user",
+        "caller",
+        "project",
         "reason",
         "received_ts",
         "start_ts",

@@ -5,6 +5,7 @@ use muster_proto::v1::{Dependency, Job, LogLine};
 use serde_json::{Value as Json, json};
 
 use super::{
+    access::{caller_json, caller_text},
     denial::{blocked_text, full_log_line, full_message},
     fields::{Field, Value, alias, extra, field, whole_object},
     scripts::{objection_json, report_json},
@@ -17,7 +18,7 @@ pub(crate) const DEFAULT: &[&str] = &["id", "status", "summary"];
 
 /// The fields that Ganeti does not have.
 pub(crate) const OWN: &str = "op_id uuid user reason dry_run phase title doing waiting_for depends parent children killed \
-    committed blocked error deferral";
+    committed blocked error deferral caller project";
 
 /// All fields of a job.
 pub(crate) const FIELDS: &[Field<Job>] = &[
@@ -32,6 +33,12 @@ pub(crate) const FIELDS: &[Field<Job>] = &[
         .about(Kind::Other, "op_id as a list"),
     field("uuid", "UUID", |job: &Job| Value::text(&job.uuid)).about(Kind::Text, "UUID of the job"),
     field("user", "User", |job: &Job| Value::text(&job.user)).about(Kind::Text, "Submitter"),
+    field("caller", "Caller", |job: &Job| {
+        Value::optional(job.caller.as_ref(), |it| Value::Parts(caller_text(it), caller_json(it)))
+    })
+    .about(Kind::Other, "Kind, name and origin of the submitter"),
+    field("project", "Project", |job: &Job| Value::text(&job.project))
+        .about(Kind::Text, "Project of its instance"),
     field("reason", "Reason", |job: &Job| Value::text(&job.reason)).about(Kind::Text, "Text of --reason"),
     field("dry_run", "DryRun", |job: &Job| Value::Bool(job.dry_run))
         .about(Kind::Bool, "Whether it only checks"),

@@ -2,6 +2,8 @@
 //!
 //! The submodules are pure functions from messages to text or JSON. Only this module writes.
 
+pub(crate) mod access;
+pub(crate) mod audit;
 pub(crate) mod cluster;
 mod defaults;
 pub(crate) mod explain;
@@ -34,6 +36,7 @@ pub(crate) mod placement;
 mod policy;
 pub(crate) mod pools;
 pub(crate) mod progress;
+pub(crate) mod projects;
 pub(crate) mod rehearse;
 pub(crate) mod schedules;
 pub(crate) mod scripts;

@@ -3,17 +3,28 @@
 use muster_core::params::{NicMode, NicParams};
 use muster_proto::{
     convert::params::resolved,
-    v1::{InstanceInfo, NicInfo},
+    v1::{ClusterInfo, InstanceInfo, NicInfo},
 };
 
 /// Returns the address of a NIC in words, and the arguments of `ssh` if they are known.
-fn reach(instance: &InstanceInfo, index: usize, nic: &NicInfo) -> Option<(String, Option<String>)> {
+fn reach(
+    instance: &InstanceInfo,
+    index: usize,
+    nic: &NicInfo,
+    cluster: &ClusterInfo,
+) -> Option<(String, Option<String>)> {
     let (params, name, node) = (resolved::<NicParams>(&nic.params), &instance.name, &instance.primary);
     Some(match (params.mode, params.ssh_port, &nic.ip) {
         (NicMode::None, ..) => return None,
         (NicMode::User, Some(port), _) => (
             format!("behind NAT; port {} of 127.0.0.1 on {node} leads to its SSH server", port.0),
             Some(format!("-p {} USER@127.0.0.1, on {node}", port.0)),
+        ),
+        (NicMode::User, None, _) if params.restrict && cluster.caller_confined => (
+            format!(
+                "none, it is isolated; to connect it: gnt-instance modify --net {index}:network=NETWORK,ip=pool {name}"
+            ),
+            None,
         ),
         (NicMode::User, None, _) => (
             format!(
@@ -36,19 +47,19 @@ fn reach(instance: &InstanceInfo, index: usize, nic: &NicInfo) -> Option<(String
     })
 }
 
-/// Describes a new instance. `has_default_keys` says whether the cluster adds SSH keys to its seed.
-pub(crate) fn lines(instance: &InstanceInfo, has_default_keys: bool) -> Vec<String> {
+/// Describes a new instance.
+pub(crate) fn lines(instance: &InstanceInfo, cluster: &ClusterInfo) -> Vec<String> {
     let (name, node) = (&instance.name, &instance.primary);
     let mut lines = vec![match instance.admin_up {
         true => format!("{name} is running on {node}"),
         false => format!("{name} is on {node}; to start it: gnt-instance start {name}"),
     }];
     let nics = Vec::from_iter(
-        instance.nics.iter().enumerate().filter_map(|(index, nic)| reach(instance, index, nic)),
+        instance.nics.iter().enumerate().filter_map(|(index, nic)| reach(instance, index, nic, cluster)),
     );
     lines.extend(nics.iter().map(|(address, _)| format!("  address: {address}")));
     if let Some(seed) = &instance.cloud_init {
-        let has_login = has_default_keys || !seed.ssh_keys.is_empty() || seed.user_data_bytes > 0;
+        let has_login = !cluster.ssh_keys.is_empty() || !seed.ssh_keys.is_empty() || seed.user_data_bytes > 0;
         let ssh = nics.iter().find_map(|(_, ssh)| ssh.as_ref());
         lines.extend(match has_login {
             true => ssh.map(|ssh| format!("  log in:  ssh {ssh} (USER is the image's user, such as debian or ubuntu)")),

@@ -64,6 +64,9 @@ pub(crate) const FIELDS: &[Field<PoolInfo>] = &[
     field("status", "Status", |it: &PoolInfo| Value::text(status(it))),
 ];
 
+/// The fields that a confined caller gets: none comes from the nodes.
+pub(crate) const CONFINED: &[&str] = &["name", "kind", "committed", "default_for", "groups"];
+
 /// A pool on one node.
 pub(crate) struct NodePool {
     pub(crate) pool: StoragePool,

@@ -3,7 +3,7 @@
 use muster_core::{
     devices::{DISKS_MAX, DiskSettings, NICS_MAX},
     disk_template::DiskTemplate,
-    names::{AllocatorName, GroupName, InstanceName, NodeName, OsName},
+    names::{AllocatorName, GroupName, InstanceName, NodeName, OsName, ProjectName},
     params::{BeParams, HvParams, OsParams, PrivateOsParams},
     tags::Tag,
 };
@@ -57,6 +57,7 @@ pub fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, 
     let (os, no_install) = (params.checked_text("os", OsName::parse)?, params.is_on("no_install")?);
     Ok(InstanceAdd {
         name,
+        project: params.checked_text("project", ProjectName::parse)?,
         os: os.or_else(|| no_install.then(|| "none".to_owned())).ok_or_else(|| params.missing("os"))?,
         primary: params.checked_text("pnode", NodeName::parse)?.unwrap_or_default(),
         secondary: params.checked_text("snode", NodeName::parse)?,

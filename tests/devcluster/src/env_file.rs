@@ -9,7 +9,7 @@ use crate::layout::Layout;
 use crate::process::program;
 
 /// The operator's program and the names it is called by.
-const GNT_NAMES: [&str; 13] = [
+const GNT_NAMES: [&str; 17] = [
     "gnt",
     "gnt-cluster",
     "gnt-node",
@@ -23,6 +23,10 @@ const GNT_NAMES: [&str; 13] = [
     "gnt-network",
     "gnt-storage",
     "gnt-web",
+    "gnt-project",
+    "gnt-user",
+    "gnt-grant",
+    "gnt-token",
 ];
 const OTHER_PROGRAMS: [&str; 5] =
     ["muster-devcluster", "muster-masterd", "muster-noded", "muster-hooksrv", "muster-web"];

@@ -73,7 +73,7 @@ pub(super) async fn print_next_steps(connection: &ConnectionFlags, name: &Instan
         let cluster = answer(master.queries().get_cluster(GetClusterRequest {})).await?;
         let request = ListInstancesRequest { names: vec![name.to_string()], live: true, ask_agents: false };
         let found = answer(master.queries().list_instances(request)).await?.instances;
-        Ok::<_, Failure>(found.first().map(|it| next_steps::lines(it, !cluster.ssh_keys.is_empty())))
+        Ok::<_, Failure>(found.first().map(|it| next_steps::lines(it, &cluster)))
     };
     let unknown = || vec![format!("{name} was created; gnt-instance info {name} shows its address")];
     describe().await.ok().flatten().unwrap_or_else(unknown).iter().for_each(|line| note(line));

@@ -6,7 +6,7 @@ use muster_proto::v1::ListExportsRequest;
 use super::listing::Listing;
 use crate::{
     args::{BackupQuery, ConnectionFlags},
-    commands::texts,
+    commands::{project, texts},
     exit::Failure,
     output::{exports as render, print},
 };
@@ -19,10 +19,11 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: BackupQuery) -> Res
         own: render::OWN,
     };
     match query {
-        BackupQuery::List { nodes, mut list } => {
+        BackupQuery::List { nodes, project, mut list } => {
             let (master, mut selection) = table.open(connection, &list, &[]).await?;
             let request = ListExportsRequest { nodes: texts(nodes) };
             let mut exports = answer(master.queries().list_exports(request)).await?.exports;
+            project::retain(&master, &project, &mut exports, |it| &it.project).await?;
             let added = list.output.as_deref().map_or(Some(""), |fields| fields.strip_prefix('+'));
             if let Some(added) =
                 added.filter(|_| !list.json && exports.iter().any(|export| export.generation.is_some()))

@@ -6,7 +6,7 @@ use muster_proto::v1::{InstanceInfo, ListInstancesRequest};
 use super::listing::{self, Listing};
 use crate::{
     args::{ConnectionFlags, InstanceQuery},
-    commands::texts,
+    commands::{project, texts},
     exit::Failure,
     output::{
         instance_info::{self, Scope},
@@ -23,11 +23,12 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: InstanceQuery) -> R
         own: render::OWN,
     };
     match query {
-        InstanceQuery::List { names, live, list } => {
+        InstanceQuery::List { names, project, live, list } => {
             let (master, selection) = table.open(connection, &list, &names).await?;
             let ask_agents = selection.reads(render::AGENT_FIELD);
             let request = ListInstancesRequest { names: listing::names(&names), live, ask_agents };
-            let instances = fetch(&master, request).await?;
+            let mut instances = fetch(&master, request).await?;
+            project::retain(&master, &project, &mut instances, |it| &it.project).await?;
             print(&selection.render(&listing::rows(&master, instances, selection.needs_context()).await?)?)
         }
         InstanceQuery::ListFields(flags) => table.list_fields(connection, &flags).await,

@@ -6,6 +6,7 @@ use muster_proto::v1::{GetJobRequest, Job, JobStatus, ListJobsRequest};
 use super::listing::Listing;
 use crate::{
     args::{ConnectionFlags, JobQuery, JobStateFlags},
+    commands::project,
     exit::Failure,
     output::{job_info, jobs as render, one_or_array, print, print_json},
 };
@@ -18,9 +19,10 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: JobQuery) -> Result
         own: render::OWN,
     };
     match query {
-        JobQuery::List { ids, states, list } => {
+        JobQuery::List { ids, project, states, list } => {
             let (master, mut selection) = table.open(connection, &list, &[]).await?;
             let mut jobs = summaries(&master, &ids, states).await?;
+            project::retain(&master, &project, &mut jobs, |it| &it.project).await?;
             if list.output.is_none() && !list.json && jobs.iter().any(muster_client::words::is_deferred) {
                 // One more column, for the scripts' reasons.
                 let list = crate::args::ListFlags { output: Some("+waiting_for".to_owned()), ..list };
