@@ -1,6 +1,6 @@
 //! The part of a node daemon that runs hooks.
 
-use std::sync::Arc;
+use std::{fs, io, os::unix::fs::symlink, path::Path, sync::Arc};
 
 use futures::future::BoxFuture;
 use muster_host::{Config, PreparedProcess, error_chain, remove_dir};
@@ -32,11 +32,25 @@ async fn open(process: PreparedProcess, config: &Config) -> Result<Arc<dyn NodeP
     runner.retention = Retention::new(config.hook_output_days, config.hook_output_mib);
     runner.sets_dir = Some(config.hook_sets_dir());
     let runner = Arc::new(HookRunner::new(process, runner)?);
+    if let Err(error) = link_hooks_dir(runner.hooks_dir(), &folder) {
+        tracing::warn!(%error, "cannot link hooks_dir in {}", folder.display());
+    }
     let supervisors = HookSupervisors::new(runner, SupervisorProgram::own());
     let calls = supervisors.open_calls(&folder.join("calls/hooks")).await?;
     let sets = Arc::new(HookSets::new(config.hook_sets_dir()));
     prune_at_start(Arc::clone(&sets)).await;
     Ok(Arc::new(HookPart { supervisors, calls, sets }))
+}
+
+/// Lets the master see, while this daemon is down, whether it would skip a guard (hook rule A3).
+fn link_hooks_dir(hooks_dir: &Path, folder: &Path) -> io::Result<()> {
+    let link = folder.join("hooks_dir");
+    match fs::read_link(&link) {
+        Ok(target) if target == hooks_dir => return Ok(()),
+        Ok(_) => fs::remove_file(&link)?,
+        Err(_) => {}
+    }
+    symlink(hooks_dir, link)
 }
 
 impl HookPart {
