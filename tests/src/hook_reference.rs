@@ -169,7 +169,12 @@ fn point_section(point: &PointHooks) -> String {
                 after_in_global(name).1
             }
             (
-                PointKind::Global | PointKind::Event | PointKind::Sync | PointKind::Place | PointKind::Roll,
+                PointKind::Global
+                | PointKind::Event
+                | PointKind::Sync
+                | PointKind::Place
+                | PointKind::Roll
+                | PointKind::Console,
                 _,
             ) => presence.words(name),
         };

@@ -102,6 +102,8 @@ fn section<T: Params>(title: &str, intro: &str) -> String {
     };
     let honoured = table(&["name", "values", "default", "applies", "description"], T::TABLE.iter().map(row));
     let mut text = format!("\n## {title}\n{intro}{honoured}");
+    let for_teams = Vec::from_iter(T::TABLE.iter().filter(|def| def.is_for_teams).map(|def| code(def.name)));
+    text += &format!("\nA [confined caller](teams.md#confinement) may set only {}.\n", for_teams.join(", "));
     for (alias, names) in T::ALIASES {
         text += &format!("\n`{alias}` sets `{}`.\n", names.join("` and `"));
     }
