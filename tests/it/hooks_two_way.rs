@@ -333,6 +333,7 @@ fn scripts_of_events_and_of_syncs_see_what_is_documented() {
     cluster.ok("node add node2");
     cluster.ok("instance add --dry-run -t diskless -o none --no-start web1");
     cluster.ok("instance add -t diskless -o none --no-start web1");
+    cluster.gnt("instance console --log web1").says(&["has no log"]);
     cluster.script(2, "node-roll.d", DUMP, &dump_body(&cluster.dumps()));
     cluster.ok("cluster roll -f node2");
     change_facts(&cluster, 2);

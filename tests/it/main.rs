@@ -84,6 +84,9 @@ mod sparse_disks;
 #[path = "../storage/lab.rs"]
 mod storage_lab;
 mod store_damage;
+mod teams;
+mod teams_cli;
+mod teams_web;
 mod tidy;
 mod told;
 mod tools;

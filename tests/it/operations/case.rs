@@ -134,6 +134,11 @@ impl Case<'_> {
             let mut env = dump.env.clone();
             let user = env.remove("GANETI_JOB_USER").expect("JOB_USER is set");
             assert!(!user.is_empty());
+            assert_eq!(env["GANETI_CALLER_KIND"], "local");
+            assert_eq!(env["GANETI_CALLER_NAME"], user);
+            env.retain(|name, _| !name.starts_with("GANETI_CALLER_"));
+            let project = if self.row.object == "INSTANCE" { "default" } else { "" };
+            assert_eq!(env.remove("GANETI_PROJECT").unwrap(), project);
             let file = env.remove("GANETI_OPERATION_PATH").unwrap();
             assert!(file.contains(&format!("/{node}/state/node/runs/{job_id}-")), "{file}");
             if self.row.object == "NODE" {

@@ -7,10 +7,11 @@ use std::{
 };
 
 use muster_core::{
+    access::Caller,
     hooks::{Env, HookPhase, HooksVersion},
     ops::{
-        AFTER_VARIABLES, EVENT_POINTS, ROWS, SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points,
-        event_env, examples, point_directories, sync_env,
+        AFTER_VARIABLES, CONSOLE_PREFIX, EVENT_POINTS, ROWS, SYNC_PREFIX, SYNC_VARIABLES, address_env,
+        address_points, console_env, event_env, examples, point_directories, sync_env,
     },
     reference::prepared_examples,
 };
@@ -97,8 +98,13 @@ fn what_is_documented_of_other_points_is_what_their_environments_have() {
         let env = address_env(point, phase, &cluster, &examples::master_address());
         (phase.directory(point.prefix), env)
     });
-    let sync = (HookPhase::Pre.directory(SYNC_PREFIX), sync_env(&cluster, "root").with(own(&SYNC_VARIABLES)));
-    for (directory, env) in events.chain(address).chain([sync]) {
+    let (caller, instance) = (Caller::example(), cluster.instances.values().next().unwrap());
+    let console = (HookPhase::Pre.directory(CONSOLE_PREFIX), console_env(&cluster, instance, &caller, "log"));
+    let sync = (
+        HookPhase::Pre.directory(SYNC_PREFIX),
+        sync_env(&cluster, "root", &caller).with(own(&SYNC_VARIABLES)),
+    );
+    for (directory, env) in events.chain(address).chain([sync, console]) {
         let env = env.on_node("node1", Some("/d")).for_script(1);
         let names: Vec<String> = env.iter().map(|(name, _)| name.to_owned()).collect();
         let found = differences(&document.points[&directory], &[names], false);

@@ -8,7 +8,7 @@ const HOOK_RULES: &str = "docs/hooks/rules.md";
 const MASTERSHIP_RULES: &str = "docs/mastership.md";
 
 fn is_rule(word: &str) -> bool {
-    let number = word.strip_prefix(['D', 'X', 'R', 'E', 'T', 'M', 'K']).unwrap_or_default();
+    let number = word.strip_prefix(['A', 'D', 'X', 'R', 'E', 'T', 'M', 'K']).unwrap_or_default();
     (1..=2).contains(&number.len()) && number.chars().all(|c| c.is_ascii_digit())
 }
 
