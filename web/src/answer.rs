@@ -52,6 +52,10 @@ impl Refusal {
         Self::new(StatusCode::BAD_REQUEST, explain)
     }
 
+    pub(crate) fn forbidden(explain: impl Into<String>) -> Self {
+        Self::new(StatusCode::FORBIDDEN, explain)
+    }
+
     /// What Ganeti can do and Muster can't.
     pub(crate) fn not_here(explain: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_IMPLEMENTED, explain)
@@ -62,6 +66,7 @@ impl From<Status> for Refusal {
     fn from(status: Status) -> Self {
         let code = match status.code() {
             Code::NotFound => return Self::not_found(),
+            Code::Unauthenticated => return Self::new(StatusCode::UNAUTHORIZED, status.message()),
             Code::InvalidArgument => StatusCode::BAD_REQUEST,
             Code::PermissionDenied => StatusCode::FORBIDDEN,
             Code::AlreadyExists | Code::FailedPrecondition if !is_not_the_master(&status) => {
@@ -78,8 +83,7 @@ impl From<Status> for Refusal {
             | Code::FailedPrecondition
             | Code::Aborted
             | Code::OutOfRange
-            | Code::Unavailable
-            | Code::Unauthenticated => StatusCode::SERVICE_UNAVAILABLE,
+            | Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::new(code, Error::from(status).to_string())
     }

@@ -95,13 +95,32 @@ impl Logins {
         Ok(users.find(name)?)
     }
 
-    /// What a user may do.
+    pub(crate) fn is_in_file(&self, name: &str) -> Result<bool, Refusal> {
+        Ok(self.find(name)?.is_some())
+    }
+
+    /// Checks a password against the users file. `on_failure` runs even if the client has left.
     pub(crate) async fn login(
         &self,
         from: IpAddr,
         name: &str,
         password: &str,
+        on_failure: impl FnOnce() + Send + 'static,
     ) -> Result<(Role, Stamp), Refusal> {
+        let (account, password, hashes) = (self.find(name)?, password.to_owned(), self.hashes.clone());
+        let check = async move {
+            verify(account, password, &hashes).await.ok_or_else(wrong_password).inspect_err(|_| on_failure())
+        };
+        let account = self.throttled(from, check).await?;
+        Ok((account.role(), account.stamp()))
+    }
+
+    /// Runs the check of a password within the limits of its address.
+    pub(crate) async fn throttled<T: Send + 'static>(
+        &self,
+        from: IpAddr,
+        check: impl Future<Output = Result<T, Refusal>> + Send + 'static,
+    ) -> Result<T, Refusal> {
         let [byte, ..] = self.hasher.hash_one(from).to_le_bytes();
         let turn = self.turns[usize::from(byte) % TURNS].clone().lock_owned().await;
         // A right one has to wait for its turn, too: it would be known by its answer.
@@ -109,29 +128,29 @@ impl Logins {
             let why = format!("too many failed logins from {from}; try again later");
             return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why));
         };
-        let (account, password, hashes) = (self.find(name)?, password.to_owned(), self.hashes.clone());
         // A task, so that a guess counts whether the client waits for the answer or not.
         let checking = tokio::spawn(async move {
             // Measured from here, the pause hides whether there was a hash to compute, and so whether the user exists.
             let until = Instant::now() + GUESS_PAUSE;
-            let accepted = verify(account, password, &hashes).await;
-            if accepted.is_none() {
+            let accepted = check.await;
+            if accepted.is_err() {
                 drop(turn);
                 sleep_until(until).await;
             }
             drop(guess);
             accepted
         });
-        let account = checking.await.ok().flatten();
-        let account =
-            account.ok_or_else(|| Refusal::new(StatusCode::UNAUTHORIZED, "wrong username or password"))?;
-        Ok((account.role(), account.stamp()))
+        checking.await.unwrap_or_else(|_| Err(wrong_password()))
     }
 
     /// What a user may do who has logged in; `None` if he has left or has another password since.
     pub(crate) fn role_since(&self, name: &str, stamp: Stamp) -> Result<Option<Role>, Refusal> {
         Ok(self.find(name)?.filter(|account| account.stamp() == stamp).map(|account| account.role()))
     }
+}
+
+pub(crate) fn wrong_password() -> Refusal {
+    Refusal::new(StatusCode::UNAUTHORIZED, "wrong username or password")
 }
 
 /// Returns the account if this is its password.
@@ -158,7 +177,8 @@ mod tests {
         std::fs::write(&file, format!("alice {{ARGON2}}{}", Password::hash("right").unwrap().text()))
             .unwrap();
         let logins = Logins::new(Users::new(file));
-        let burst = (0..3 * GUESSES_MAX).map(|_| logins.login([192, 0, 2, 1].into(), "alice", "right"));
+        let burst =
+            (0..3 * GUESSES_MAX).map(|_| logins.login([192, 0, 2, 1].into(), "alice", "right", || ()));
         assert!(futures::future::join_all(burst).await.iter().all(Result::is_ok));
     }
 
@@ -174,16 +194,16 @@ mod tests {
         for _ in 0..GUESSES_MAX {
             let logins = logins.clone();
             // Who does not wait for the answer has used his guess all the same.
-            let guess = tokio::spawn(async move { logins.login(here, "alice", "wrong").await });
+            let guess = tokio::spawn(async move { logins.login(here, "alice", "wrong", || ()).await });
             tokio::task::yield_now().await;
             guess.abort();
         }
         for password in ["wrong", "right"] {
-            let refused = logins.login(here, "alice", password).await.unwrap_err();
+            let refused = logins.login(here, "alice", password, || ()).await.unwrap_err();
             assert_eq!(refused.status, StatusCode::SERVICE_UNAVAILABLE, "{password}");
         }
-        assert!(logins.login(elsewhere, "alice", "right").await.is_ok());
-        while logins.login(here, "alice", "right").await.is_err() {
+        assert!(logins.login(elsewhere, "alice", "right", || ()).await.is_ok());
+        while logins.login(here, "alice", "right", || ()).await.is_err() {
             sleep(GUESS_PAUSE / 20).await;
         }
     }

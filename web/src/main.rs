@@ -1,6 +1,7 @@
 //! muster-web: the web console, and Ganeti's remote API for existing tools. It is an ordinary client of the master.
 
 mod answer;
+mod auth;
 mod certificate;
 mod console;
 mod listener;
@@ -52,12 +53,19 @@ struct Arguments {
     /// Make the running daemon with this process ID reload its configuration and certificate, then exit
     #[arg(long, value_name = "PID", exclusive = true)]
     reload: Option<u32>,
+    /// Print the method and path of every HTTP route, then exit
+    #[arg(long, exclusive = true)]
+    list_routes: bool,
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     if let Some(pid) = arguments.reload {
         return reload::request("muster-web", pid);
+    }
+    if arguments.list_routes {
+        return writeln!(std::io::stdout(), "{}", site::routes().join("\n"))
+            .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
     match run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,

@@ -86,15 +86,19 @@ pub(crate) async fn page(master: &Master) -> Result<String, Refusal> {
     let queue = |master: Master| async move { master.jobs().get_queue(GetQueueRequest {}).await };
     let counted = |master: Master| async move { master.queries().get_metrics(GetMetricsRequest {}).await };
     let mut page = Page::default();
-    let (cluster, nodes) = (ask_master(master, cluster).await?, ask_master(master, nodes).await?.nodes);
-    of_cluster(&mut page, &cluster, &ask_master(master, queue).await?);
-    of_nodes(&mut page, &nodes);
+    let cluster = ask_master(master, cluster).await?;
     let instances: Vec<InstanceInfo> = ask_master(master, instances).await?.instances;
     let states = instances.iter().map(|instance| instance.status.as_str());
     page.counts("instances", "status", "Number of instances, by status.", states);
     let degraded = instances.iter().filter(|instance| instance.degraded).count();
     page.gauge("instances_degraded", "Number of instances with an out-of-sync disk replica.", degraded);
     guests::add(&mut page, &instances);
+    if cluster.caller_confined {
+        return Ok(page.0);
+    }
+    let nodes = ask_master(master, nodes).await?.nodes;
+    of_cluster(&mut page, &cluster, &ask_master(master, queue).await?);
+    of_nodes(&mut page, &nodes);
     recovery::add(&mut page, &cluster, &nodes, &instances);
     backups::add(&mut page, master).await?;
     let counted = ask_master(master, counted).await?;

@@ -11,16 +11,21 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderMap, Method, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
-use muster_client::Master;
-use muster_proto::transport::{Forwarded, Role};
+use muster_client::{Master, ask};
+use muster_proto::{
+    transport::Role,
+    v1::{ListProjectsRequest, PasswordProof},
+};
 use serde_json::Value;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, timeout, timeout_at},
 };
+use tonic::Code;
 
 use crate::{
     answer::{Body, JSON, METRICS, Refusal, cut, refused, whole},
+    auth::{Authenticator, Credential, TOKEN_PREFIX, User, is_secret},
     console::{self, Console},
     login::Logins,
     metrics,
@@ -51,8 +56,7 @@ const ANSWERS_KIB_MAX: u32 = 64 << 10;
 
 /// The top-level request handler, with its concurrency limits.
 pub(crate) struct Site {
-    master: Master,
-    logins: Arc<Logins>,
+    auth: Arc<Authenticator>,
     console: Arc<Console>,
     settings: Settings,
     requests: Semaphore,
@@ -74,10 +78,10 @@ impl AsRef<[u8]> for Sending {
 
 impl Site {
     pub(crate) fn new(master: Master, logins: Arc<Logins>, settings: Settings) -> Self {
+        let auth = Authenticator::new(master, logins);
         Self {
-            console: Console::new(master.clone(), logins.clone(), settings.clone()),
-            master,
-            logins,
+            console: Console::new(auth.clone(), settings.clone()),
+            auth,
             settings,
             requests: Semaphore::new(REQUESTS_MAX),
             waits: Semaphore::new(WAITS_MAX),
@@ -135,7 +139,7 @@ impl Site {
             Ok(Vec::new())
         })
         .await;
-        let (path, person) = known?;
+        let (path, master) = known?;
         let too_slow = |_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body");
         let body = match body.map_err(too_slow)??.trim_ascii() {
             [] => Value::Null,
@@ -150,32 +154,75 @@ impl Site {
             text => serde_json::from_slice(text).map_err(|error| not_json(&error))?,
         };
         let query = rapi::query(head.uri.query().unwrap_or_default())?;
-        let (master, until) = (self.master.asking_for(person), Instant::now());
-        Ok(ApiRequest { master, method: head.method, path, query, body, until })
+        Ok(ApiRequest { master, method: head.method, path, query, body, until: Instant::now() })
     }
 
     /// What is asked for, and on whose behalf.
-    async fn person(&self, head: &Parts, from: IpAddr) -> Result<(Vec<String>, Forwarded), Refusal> {
+    async fn person(&self, head: &Parts, from: IpAddr) -> Result<(Vec<String>, Master), Refusal> {
         let path = rapi::segments(head.uri.path())?;
         let is_read = rapi::is_read(&head.method, &path);
         if !is_read {
             check_origin(&head.headers)?;
         }
-        let (name, role) = match credentials(&head.headers)? {
-            Some((name, password)) => {
-                let (role, _) = self.logins.login(from, &name, &password).await?;
-                (name, role)
+        let user = self.user(head, &path, from).await?;
+        if let (false, Credential::File { name, role: Role::Reader }) = (is_read, &user.credential) {
+            return Err(Refusal::forbidden(format!("{name} has read-only access")));
+        }
+        let (master, _) = match user.connect(&self.auth.gateway).await {
+            // The cached session has ended, but the password may still be right.
+            Err(refusal)
+                if refusal.status == StatusCode::UNAUTHORIZED && self.auth.forget(&user.credential) =>
+            {
+                self.user(head, &path, from).await?.connect(&self.auth.gateway).await?
             }
-            None if is_read && self.settings.borrow().config.open_reads && !rapi::needs_login(&path) => {
-                ("anybody".to_owned(), Role::Reader)
+            connected => connected?,
+        };
+        Ok((path, master))
+    }
+
+    async fn user(&self, head: &Parts, path: &[String], address: IpAddr) -> Result<User, Refusal> {
+        let is_open = self.settings.borrow().config.open_reads
+            && rapi::is_read(&head.method, path)
+            && !rapi::needs_login(path);
+        let credential = match authorization(&head.headers)? {
+            Some(Authorization::Bearer(token)) => Credential::Secret(token),
+            Some(Authorization::Basic(proof)) => self.auth.basic(address, proof).await?,
+            None if is_open => {
+                if !rapi::is_constant(path) {
+                    self.require_single_project().await?;
+                }
+                Credential::File { name: "anybody".to_owned(), role: Role::Reader }
             }
             None => return Err(Refusal::new(StatusCode::UNAUTHORIZED, "username and password are required")),
         };
-        if !is_read && role == Role::Reader {
-            return Err(Refusal::new(StatusCode::FORBIDDEN, format!("{name} has read-only access")));
-        }
-        Ok((path, Forwarded { role, user: name, node: "web".to_owned() }))
+        Ok(User { credential, address })
     }
+
+    /// Refuses anonymous reads once there are projects: a confined user would see the others by omitting the password.
+    async fn require_single_project(&self) -> Result<(), Refusal> {
+        let _turn = timeout(TURN_LIMIT, self.requests.acquire()).await.map_err(|_| busy("requests"))?;
+        let list = |master: Master| async move {
+            master.access().list_projects(ListProjectsRequest::default()).await
+        };
+        match ask(&self.auth.gateway, list).await {
+            Ok(listed) if listed.projects.len() > 1 => Err(Refusal::new(
+                StatusCode::UNAUTHORIZED,
+                "username and password are required: open_reads does not apply to a cluster with projects",
+            )),
+            // An older master does not know the method. Release 0.1.0 calls that a lack of permission.
+            Err(status) if !matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
+                Err(status.into())
+            }
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+}
+
+/// Lists all routes. A resource of the remote API answers every method, if only with 501.
+pub(crate) fn routes() -> Vec<String> {
+    let console = console::ROUTES.iter().map(|(method, path)| format!("{method} /console/{path}"));
+    let api = rapi::RESOURCES.iter().map(|path| format!("* /{path}"));
+    console.chain(api).chain(["GET /metrics".to_owned()]).collect()
 }
 
 fn busy(with: &str) -> Refusal {
@@ -237,17 +284,31 @@ async fn skip(body: &mut Incoming) {
     }
 }
 
-/// Name and password, where there are any.
-fn credentials(headers: &HeaderMap) -> Result<Option<(String, String)>, Refusal> {
+/// The content of an `Authorization` header.
+enum Authorization {
+    Basic(PasswordProof),
+    Bearer(String),
+}
+
+fn authorization(headers: &HeaderMap) -> Result<Option<Authorization>, Refusal> {
     let Some(value) = headers.get(header::AUTHORIZATION) else { return Ok(None) };
+    let (scheme, content) = value.to_str().ok().and_then(|text| text.split_once(' ')).unwrap_or_default();
+    let content = content.trim();
+    if scheme.eq_ignore_ascii_case("bearer") {
+        if !is_secret(content, TOKEN_PREFIX) {
+            return Err(Refusal::new(
+                StatusCode::UNAUTHORIZED,
+                "the bearer token is not an API token of Muster",
+            ));
+        }
+        return Ok(Some(Authorization::Bearer(content.to_owned())));
+    }
     let read = || {
-        let (scheme, encoded) = value.to_str().ok()?.split_once(' ')?;
         let decoded =
-            BASE64_STANDARD.decode(encoded.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
-        let text = String::from_utf8(decoded).ok()?;
-        text.split_once(':').map(|(name, password)| (name.to_owned(), password.to_owned()))
+            BASE64_STANDARD.decode(content).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+        let (name, password) = str::from_utf8(&decoded).ok()?.split_once(':')?;
+        Some(Authorization::Basic(PasswordProof { name: name.to_owned(), password: password.to_owned() }))
     };
-    read().map(Some).ok_or_else(|| {
-        Refusal::bad("invalid Authorization header: use Basic authentication with a username and password")
-    })
+    let usage = "use Basic authentication with a username and password, or Bearer with an API token";
+    read().map(Some).ok_or_else(|| Refusal::bad(format!("invalid Authorization header: {usage}")))
 }

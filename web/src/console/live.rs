@@ -1,5 +1,5 @@
 //! Live page updates. The master is watched once, however many browsers are connected, and each page is rendered once for all users
-//! with the same role.
+//! with the same roles.
 
 use std::{
     collections::HashMap,
@@ -9,26 +9,26 @@ use std::{
 };
 
 use futures::{StreamExt, stream};
-use http::{HeaderValue, Response, header};
-use http_body_util::{BodyExt, StreamBody};
+use http::{HeaderValue, Response, StatusCode, header};
+use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::{Bytes, Frame};
 use muster_client::Master;
 use muster_host::{
     lock,
     tasks::{self, Task},
 };
-use muster_proto::{
-    transport::Role,
-    v1::{ClusterChange, WatchClusterRequest},
-};
+use muster_proto::v1::{ClusterChange, WatchClusterRequest};
 use serde_json::json;
 use tokio::{
     sync::{broadcast, watch},
     time::{sleep, timeout},
 };
 
-use super::{pages::Pages, sessions::User, ui::markup_text};
-use crate::answer::{Body, whole};
+use super::{pages::Pages, rights::Roles, ui::markup_for};
+use crate::{
+    answer::{Body, whole},
+    auth::{Credential, User},
+};
 
 /// Changes that a page may miss before it is made anew all the same.
 const CHANGES_MAX: usize = 64;
@@ -54,7 +54,9 @@ pub(crate) struct Live {
 /// Who sees the same.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Key {
-    role: Role,
+    roles: Roles,
+    /// The role of this daemon limits only the users file.
+    is_of_file: bool,
     address: String,
 }
 
@@ -75,8 +77,12 @@ impl Live {
     }
 
     /// Sends what changes on a page.
-    pub(crate) fn follow(self: &Arc<Self>, user: &User, address: &str) -> Response<Body> {
-        let key = Key { role: user.role, address: address.to_owned() };
+    pub(crate) fn follow(self: &Arc<Self>, user: &User, roles: Roles, address: &str) -> Response<Body> {
+        let key = Key {
+            roles,
+            is_of_file: matches!(user.credential, Credential::File { .. }),
+            address: address.to_owned(),
+        };
         let mut pages = lock(&self.pages);
         let receiver = match pages.get(&key) {
             Some(shown) => shown.subscribe(),
@@ -124,9 +130,16 @@ async fn make(live: Arc<Live>, key: Key, user: User, shown: Arc<watch::Sender<Re
         let made = live.renderer.render_url(&user, &key.address).await;
         let new = match made {
             // Nobody needs to be told of changes of one that stays as it is.
-            Ok(page) if !page.is_live => return drop(lock(&live.pages).remove(&key)),
-            Ok(page) => RenderedPage {
-                parts: page.parts.into_iter().map(|(id, part)| (id, markup_text(&part).into())).collect(),
+            Ok((_, page)) if !page.is_live => break,
+            // The user for whom it is rendered no longer stands for the others. Their browsers connect again.
+            Ok((roles, _)) if !key.is_of_file && roles != key.roles => break,
+            Err(refusal) if refusal.status == StatusCode::UNAUTHORIZED => break,
+            Ok((roles, page)) => RenderedPage {
+                parts: page
+                    .parts
+                    .into_iter()
+                    .map(|(id, part)| (id, markup_for(&roles, &part).into()))
+                    .collect(),
                 trouble: String::new(),
             },
             Err(refusal) => RenderedPage { parts: shown.borrow().parts.clone(), trouble: refusal.explain },
@@ -146,6 +159,7 @@ async fn make(live: Arc<Live>, key: Key, user: User, shown: Arc<watch::Sender<Re
             () = sleep(AGE_MAX) => {}
         }
     }
+    lock(&live.pages).remove(&key);
 }
 
 /// The job whose page it is: others change nothing there.
@@ -178,6 +192,19 @@ pub(crate) fn events(shown: watch::Receiver<RenderedPage>) -> Response<Body> {
     let mut response = whole("text/event-stream", String::new());
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response.map(|_| StreamBody::new(begin.chain(events)).boxed_unsync())
+}
+
+/// Reports a passing fault. Unlike an error status, this makes the browser connect again.
+pub(crate) fn interrupted(trouble: String) -> Response<Body> {
+    events(watch::channel(RenderedPage { parts: Vec::new(), trouble }).1)
+}
+
+/// Ends a streamed response when a future completes.
+pub(crate) fn until(
+    response: Response<Body>,
+    end: impl Future<Output = ()> + Send + 'static,
+) -> Response<Body> {
+    response.map(|body| StreamBody::new(BodyStream::new(body).take_until(end)).boxed_unsync())
 }
 
 fn news(old: &RenderedPage, new: &RenderedPage) -> String {

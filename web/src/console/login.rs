@@ -1,40 +1,69 @@
 //! The login form.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use http::{Response, StatusCode};
 use maud::html;
+use muster_client::ask;
+use muster_proto::v1::{GetLoginMethodsRequest, LogoutRequest, PasswordProof, ReportLoginRequest};
+use tokio::time::timeout;
 
 use super::{
-    sessions::Sessions,
+    request::address,
+    sessions::{Sessions, cluster_cookie},
     ui::{plain, redirect},
 };
 use crate::{
     answer::{Body, Refusal},
-    login::Logins,
+    auth::{Authenticator, Credential, Login, User},
 };
 
+/// The form must appear without a master too.
+const METHODS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns a form's value as it was entered; empty for none.
+pub(super) fn value_of<'a>(values: &'a [(String, String)], name: &str) -> &'a str {
+    values.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value)
+}
+
 pub(super) async fn submit(
-    logins: &Logins,
+    auth: &Arc<Authenticator>,
     sessions: &Sessions,
     values: &[(String, String)],
     from: IpAddr,
 ) -> Result<Response<Body>, Refusal> {
-    let value = |name: &str| {
-        let found = values.iter().find(|(known, _)| known == name);
-        found.map(|(_, value)| value.as_str()).unwrap_or_default()
-    };
-    let name = value("name");
-    match logins.login(from, name, value("password")).await {
-        Ok((_, stamp)) => {
-            tracing::info!(user = name, "logged in to the console");
-            Ok(redirect(next(value("next")), Some(&sessions.begin(name, stamp)?)))
-        }
+    let [name, password, wanted] = ["name", "password", "next"].map(|field| value_of(values, field));
+    let proof = PasswordProof { name: name.to_owned(), password: password.to_owned() };
+    let cookie = match auth.log_in(from, proof).await {
+        Ok(Login::File(stamp)) => sessions.begin(name, stamp)?,
+        Ok(Login::Cluster(session)) => cluster_cookie(&session),
         Err(refusal) if refusal.status == StatusCode::UNAUTHORIZED => {
             tracing::info!(user = name, "console login failed");
-            Ok(page(values, Some(&refusal.explain)))
+            return Ok(page(auth, wanted, Some(&refusal)).await);
         }
-        Err(refusal) => Err(refusal),
+        Err(refusal) => return Err(refusal),
+    };
+    tracing::info!(user = name, "logged in to the console");
+    Ok(redirect(next(wanted), Some(&cookie)))
+}
+
+/// Tells the master of a logout. The browser loses its cookie even if that fails.
+pub(super) async fn log_out(auth: &Authenticator, user: &User) {
+    match &user.credential {
+        Credential::File { name, .. } => {
+            auth.report(
+                user.address,
+                ReportLoginRequest { name: name.clone(), failed: false, is_logout: true },
+            );
+        }
+        Credential::Secret(secret) => {
+            let master = auth.gateway.with_client_address(user.address).with_token(secret);
+            if let Err(status) =
+                ask(&master, async |master| master.access().logout(LogoutRequest {}).await).await
+            {
+                muster_host::log_refusal(|| tracing::info!(error = status.message(), "cannot end a session"));
+            }
+        }
     }
 }
 
@@ -45,20 +74,24 @@ pub(super) fn next(wanted: &str) -> &str {
     if is_page && !wanted.chars().any(|c| c.is_control() || c == '\\') { wanted } else { "/console" }
 }
 
-pub(super) fn page(values: &[(String, String)], wrong: Option<&str>) -> Response<Body> {
-    let next = values.iter().find(|(name, _)| name == "next").map(|(_, value)| value.as_str());
-    let status = if wrong.is_some() { StatusCode::UNAUTHORIZED } else { StatusCode::OK };
+pub(super) async fn page(auth: &Authenticator, next: &str, wrong: Option<&Refusal>) -> Response<Body> {
+    let methods =
+        timeout(METHODS_TIMEOUT, auth.gateway.logins().get_login_methods(GetLoginMethodsRequest {})).await;
+    let has_sso = matches!(methods, Ok(Ok(methods)) if methods.get_ref().oidc_issuer.is_some());
+    let status = wrong.map_or(StatusCode::OK, |wrong| wrong.status);
     plain(
         status,
         "Log in",
         &html! {
             h1 { "Muster" }
             form .card method="post" action="/console/login" {
-                @if let Some(wrong) = wrong { p .error role="alert" { (wrong) } }
-                input type="hidden" name="next" value=(next.unwrap_or_default());
+                @if let Some(wrong) = wrong { p .error role="alert" { (wrong.explain) } }
+                // A link, because the content security policy lets no form lead to another site.
+                @if has_sso { a .button .primary href=(address("/console/sso", &[("next", next)])) { "Log in with single sign-on" } }
+                input type="hidden" name="next" value=(next);
                 label { "Username" input name="name" autocomplete="username" required autofocus; }
                 label { "Password" input name="password" type="password" autocomplete="current-password" required; }
-                button .primary { "Log in" }
+                button .primary[!has_sso] { "Log in" }
             }
         },
     )

@@ -5,7 +5,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `sessions`, `assets` | login sessions; the embedded style sheet and scripts |
+//! | `sessions`, `rights`, `assets` | login sessions; a user's roles; the embedded style sheet and scripts |
 //! | `data` | queries, the cache of slow ones, and the history of resource use |
 //! | `request` | a user's request, with its form values |
 //! | `ui` | the layout, tables, graphs and status badges |
@@ -13,7 +13,7 @@
 //! | `pages` | one file for each page |
 //! | `live` | server-sent updates of pages |
 //! | `guest` | screens and serial consoles |
-//! | `login`, `router` | authentication, origin checks and dispatch |
+//! | `login`, `sso`, `routes`, `router` | authentication, the route table, origin checks and dispatch |
 
 mod actions;
 mod assets;
@@ -23,11 +23,15 @@ mod live;
 mod login;
 mod pages;
 mod request;
+mod rights;
 mod router;
+mod routes;
 mod sessions;
+mod sso;
 mod ui;
 
 pub(crate) use self::{
     router::{Console, is_for_people},
+    routes::ROUTES,
     sessions::is_from_here,
 };

@@ -2,16 +2,15 @@
 
 use std::{fmt::Write, str::FromStr, sync::Arc};
 
-use http::StatusCode;
 use muster_client::Master;
 use muster_core::amounts;
-use muster_proto::transport::{ClientRole, Forwarded, Role};
+use muster_proto::transport::Role;
 
 use super::{
     data::{Shared, Source},
-    sessions::User,
+    rights::Roles,
 };
-use crate::answer::Refusal;
+use crate::{answer::Refusal, auth::User};
 
 /// Names and values: those of a URL, or of a form that was sent.
 pub(crate) type Values = Vec<(String, String)>;
@@ -19,8 +18,9 @@ pub(crate) type Values = Vec<(String, String)>;
 /// A logged-in user's request for a page.
 #[derive(Clone)]
 pub(crate) struct PageRequest {
-    /// With the role that the master grants, which is at most that of this daemon.
     pub(crate) user: User,
+    /// The role that selects the buttons: the user's highest, until [`PageRequest::within`] narrows it.
+    pub(crate) role: Role,
     pub(crate) data: Source,
     pub(crate) values: Values,
 }
@@ -32,10 +32,30 @@ impl PageRequest {
         user: &User,
         values: Values,
     ) -> Result<Self, Refusal> {
-        let asks_for = Forwarded { role: user.role, user: user.name.clone(), node: "web".to_owned() };
-        let data = Source::open(master.asking_for(asks_for), shared.clone()).await?;
-        let granted = data.cluster.caller_role.parse::<ClientRole>().map_or(user.role, Role::from);
-        Ok(Self { user: User { name: user.name.clone(), role: granted.min(user.role) }, data, values })
+        let data = Source::open(master, user, shared.clone()).await?;
+        Ok(Self { user: user.clone(), role: data.rights.roles.highest(), data, values })
+    }
+
+    pub(crate) fn roles(&self) -> &Roles {
+        &self.data.rights.roles
+    }
+
+    /// Returns the request with the user's role for the objects of a project.
+    pub(crate) fn within(&self, project: &str) -> Self {
+        Self { role: self.roles().within(project), ..self.clone() }
+    }
+
+    /// Returns the request with the user's role on the whole cluster.
+    pub(crate) fn on_cluster(&self) -> Self {
+        Self { role: self.roles().cluster, ..self.clone() }
+    }
+
+    /// Returns the request with the user's role for an instance.
+    pub(crate) async fn for_instance(&self, name: &str) -> Result<Self, Refusal> {
+        if self.roles().projects.is_empty() {
+            return Ok(self.on_cluster());
+        }
+        Ok(self.within(&self.data.instance(name).await?.project))
     }
 
     /// The last value of a name; empty for none.
@@ -79,12 +99,11 @@ impl PageRequest {
     }
 
     pub(crate) fn may_change(&self) -> bool {
-        self.user.role >= Role::Operator
+        self.role >= Role::Operator
     }
 
     pub(crate) fn require_operator(&self) -> Result<(), Refusal> {
-        let refusal =
-            || Refusal::new(StatusCode::FORBIDDEN, format!("{} has read-only access", self.user.name));
+        let refusal = || Refusal::forbidden(format!("{} has read-only access", self.data.rights.name));
         self.may_change().then_some(()).ok_or_else(refusal)
     }
 }

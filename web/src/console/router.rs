@@ -2,27 +2,29 @@
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
-use http::{HeaderValue, Method, Request, Response, StatusCode, header, request::Parts};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use maud::{Markup, html};
-use muster_client::Master;
 use muster_proto::transport::Role;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::{
     actions, assets,
     guest::{Device, Guests},
-    live::Live,
-    login,
+    live::{self, Live},
+    login::{self, value_of},
     pages::Pages,
     request::{Values, address},
-    sessions::{Sessions, User, is_from_elsewhere, is_from_here},
+    rights::{Rights, Roles},
+    routes,
+    sessions::{Sessions, is_from_elsewhere, is_from_here},
+    sso,
     ui::{document, plain, redirect},
 };
 use crate::{
     answer::{Body, Refusal},
-    login::Logins,
+    auth::{Authenticator, Credential, User},
     rapi::{query, segments},
     settings::Settings,
 };
@@ -31,6 +33,8 @@ use crate::{
 const FORM_BYTES_MAX: usize = 64 << 10;
 /// A form has so long to arrive.
 const FORM_LIMIT: Duration = Duration::from_secs(10);
+/// Between two checks of the session behind a live page.
+const SESSION_CHECK_PERIOD: Duration = Duration::from_secs(2);
 
 /// Nothing is loaded from elsewhere, no page stands in another one's frame, and no answer stays in a cache.
 const HEADERS: [(header::HeaderName, &str); 7] = [
@@ -58,7 +62,7 @@ pub(crate) fn is_for_people(request: &Request<Incoming>) -> bool {
 
 /// The console's request handler and shared state.
 pub(crate) struct Console {
-    logins: Arc<Logins>,
+    auth: Arc<Authenticator>,
     sessions: Sessions,
     pages: Arc<Pages>,
     live: Arc<Live>,
@@ -66,10 +70,10 @@ pub(crate) struct Console {
 }
 
 impl Console {
-    pub(crate) fn new(master: Master, logins: Arc<Logins>, settings: Settings) -> Arc<Self> {
-        let pages = Arc::new(Pages::new(master.clone()));
-        let live = Live::start(master, pages.clone());
-        Arc::new(Self { logins, sessions: Sessions::default(), pages, live, guests: Guests::new(settings) })
+    pub(crate) fn new(auth: Arc<Authenticator>, settings: Settings) -> Arc<Self> {
+        let pages = Arc::new(Pages::new(auth.gateway.clone()));
+        let live = Live::start(auth.gateway.clone(), pages.clone());
+        Arc::new(Self { auth, sessions: Sessions::default(), pages, live, guests: Guests::new(settings) })
     }
 
     pub(crate) async fn answer(
@@ -94,7 +98,6 @@ impl Console {
     ) -> Result<Response<Body>, Refusal> {
         let path = segments(head.uri.path())?;
         let path: Vec<&str> = path.iter().skip(1).map(String::as_str).collect();
-        let asked = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
         match (&head.method, &path[..]) {
             (&Method::GET, ["assets", _, name]) => return assets::find(name).ok_or_else(Refusal::not_found),
             (&Method::POST, _) | (&Method::GET, ["instances", _, _, "socket"])
@@ -116,32 +119,84 @@ impl Console {
                 ));
             }
         }
+        if !routes::exists(&head.method, &path) {
+            return Err(Refusal::not_found());
+        }
         let is_sent = head.method == Method::POST;
         let values = if is_sent { form(body).await? } else { query(head.uri.query().unwrap_or_default())? };
-        if let (true, ["login"]) = (is_sent, &path[..]) {
-            return login::submit(&self.logins, &self.sessions, &values, from).await;
-        }
-        let Some(person) = self.sessions.person(&head.headers, &self.logins)? else {
-            return match (is_sent, &path[..]) {
-                (false, ["login"]) => Ok(login::page(&values, None)),
-                (false, ["live"] | ["instances", _, _, "socket"]) => {
-                    Err(Refusal::new(StatusCode::UNAUTHORIZED, "not logged in"))
-                }
-                _ => Ok(redirect(
-                    &address("/console/login", &[("next", if is_sent { "" } else { &asked })]),
-                    None,
-                )),
-            };
-        };
-        let value =
-            |name: &str| values.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value);
         match (is_sent, &path[..]) {
-            // These work without a master.
-            (false, ["login"]) => Ok(redirect(login::next(value("next")), None)),
-            (true, ["logout"]) => Ok(redirect("/console/login", Some(&self.sessions.end(&head.headers)))),
-            (false, ["live"]) => self.follow(&person, value("page")).await,
-            (false, ["vendor", file @ ..]) => self.guests.vendor().file(file).await,
-            (_, path) => self.dispatch(head, &person, path, values).await,
+            (true, ["login"]) => login::submit(&self.auth, &self.sessions, &values, from).await,
+            (false, ["sso"]) => sso::begin(&self.auth, &head.headers, &values, from).await,
+            (false, ["sso", "callback"]) => sso::finish(&self.auth, &head.headers, &values, from).await,
+            (_, path) => self.with_session(head, path, values, from).await,
+        }
+    }
+
+    /// Answers for the user of the cookie, or asks for a login.
+    async fn with_session(
+        self: &Arc<Self>,
+        head: &Parts,
+        path: &[&str],
+        values: Values,
+        from: IpAddr,
+    ) -> Result<Response<Body>, Refusal> {
+        let next = value_of(&values, "next").to_owned();
+        let mut objection = None;
+        let credential = self.sessions.person(&head.headers, &self.auth.logins)?;
+        let has_session = credential.is_some();
+        if let Some(credential) = credential {
+            let user = User { credential, address: from };
+            match self.for_user(head, &user, path, values).await {
+                // The master refuses a name of the users file that is also a stored user, and says so.
+                Err(refusal) if refusal.status == StatusCode::UNAUTHORIZED => {
+                    objection = matches!(user.credential, Credential::File { .. }).then_some(refusal);
+                }
+                answer => return answer,
+            }
+        }
+        let mut response = match path {
+            ["live"] | ["instances", _, _, "socket"] => {
+                return Err(Refusal::new(StatusCode::UNAUTHORIZED, "not logged in"));
+            }
+            _ if path == ["login"] || objection.is_some() => {
+                login::page(&self.auth, &next, objection.as_ref()).await
+            }
+            _ => {
+                let asked = head.uri.path_and_query().filter(|_| head.method == Method::GET);
+                redirect(&address("/console/login", &[("next", asked.map_or("", |it| it.as_str()))]), None)
+            }
+        };
+        if has_session {
+            response
+                .headers_mut()
+                .extend(self.sessions.end(&head.headers).parse().ok().map(|it| (header::SET_COOKIE, it)));
+        }
+        Ok(response)
+    }
+
+    async fn for_user(
+        self: &Arc<Self>,
+        head: &Parts,
+        user: &User,
+        path: &[&str],
+        values: Values,
+    ) -> Result<Response<Body>, Refusal> {
+        // For the users file, all but the last work without a master.
+        match path {
+            ["login"] => {
+                user.connect(&self.auth.gateway).await?;
+                Ok(redirect(login::next(value_of(&values, "next")), None))
+            }
+            ["logout"] => {
+                login::log_out(&self.auth, user).await;
+                Ok(redirect("/console/login", Some(&self.sessions.end(&head.headers))))
+            }
+            ["live"] => self.follow(&head.headers, user, value_of(&values, "page")).await,
+            ["vendor", file @ ..] => {
+                user.connect(&self.auth.gateway).await?;
+                self.guests.vendor().file(file).await
+            }
+            _ => Box::pin(self.dispatch(head, user, path, values)).await,
         }
     }
 
@@ -152,22 +207,27 @@ impl Console {
         path: &[&str],
         values: Values,
     ) -> Result<Response<Body>, Refusal> {
-        let visit = self.pages.request(user, values).await?;
+        let mut visit = self.pages.request(user, values).await?;
         let asked = head.uri.path_and_query().map_or("", |it| it.as_str());
         let device = path.get(2).copied().and_then(Device::named);
+        if let (["instances", name, ..], Some(_)) = (path, device) {
+            visit = visit.for_instance(name).await?;
+        }
         match (head.method == Method::POST, path, device) {
             (true, ["instances", name, _], Some(Device::Serial)) => {
                 self.guests.emulated.type_in(&visit, name).await
             }
-            (true, ..) => actions::submit(&visit, path).await,
+            (true, ..) => Box::pin(actions::submit(&visit, path)).await,
             (false, ["instances", name, _], Some(device)) => {
                 self.guests.page(&visit, name, device, asked).await
             }
             (false, ["instances", name, _, "socket"], Some(device)) => {
                 let (console, headers) = (self.clone(), head.headers.clone());
-                let is_allowed = move || {
-                    let user = console.sessions.person(&headers, &console.logins);
-                    user.is_ok_and(|user| user.is_some_and(|user| user.role >= Role::Operator))
+                let is_allowed = move || match console.sessions.person(&headers, &console.auth.logins) {
+                    Ok(Some(Credential::File { role, .. })) => role >= Role::Operator,
+                    // The master ends the stream.
+                    Ok(Some(Credential::Secret(_))) => true,
+                    Ok(None) | Err(_) => false,
                 };
                 self.guests.socket(head, &visit, name, device, is_allowed)
             }
@@ -176,13 +236,41 @@ impl Console {
     }
 
     /// Streams the changes of a page.
-    async fn follow(&self, user: &User, page: &str) -> Result<Response<Body>, Refusal> {
-        let path = segments(page.split('?').next().unwrap_or_default())?;
-        match path.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-            ["console", "instances", name, "terminal"] => {
-                self.guests.emulated.follow(&self.pages.request(user, Vec::new()).await?, name).await
+    async fn follow(
+        self: &Arc<Self>,
+        headers: &HeaderMap,
+        user: &User,
+        page: &str,
+    ) -> Result<Response<Body>, Refusal> {
+        let roles = match Rights::fetch(&self.auth.gateway, user).await {
+            Err(refusal) if refusal.status == StatusCode::SERVICE_UNAVAILABLE => {
+                return Ok(live::interrupted(refusal.explain));
             }
-            _ => Ok(self.live.follow(user, page)),
+            fetched => fetched?.1.roles,
+        };
+        let path = segments(page.split('?').next().unwrap_or_default())?;
+        let events = match path.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+            ["console", "instances", name, "terminal"] => {
+                let visit = self.pages.request(user, Vec::new()).await?.for_instance(name).await?;
+                self.guests.emulated.follow(&visit, name).await?
+            }
+            _ => self.live.follow(user, roles.clone(), page),
+        };
+        Ok(live::until(events, self.clone().session_change(headers.clone(), user.clone(), roles)))
+    }
+
+    /// Waits until a session can no longer be shown to have these roles.
+    async fn session_change(self: Arc<Self>, headers: HeaderMap, user: User, roles: Roles) {
+        loop {
+            sleep(SESSION_CHECK_PERIOD).await;
+            let credential = self.sessions.person(&headers, &self.auth.logins).ok().flatten();
+            if credential.as_ref() != Some(&user.credential)
+                || !Rights::fetch(&self.auth.gateway, &user)
+                    .await
+                    .is_ok_and(|(_, rights)| rights.roles == roles)
+            {
+                return;
+            }
         }
     }
 }

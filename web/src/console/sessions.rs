@@ -1,4 +1,5 @@
-//! Browser login sessions, identified by the secret in a cookie.
+//! Browser login sessions, identified by the secret in a cookie. Those of the users file are kept here; the cluster
+//! stores all others.
 
 use std::{
     collections::HashMap,
@@ -8,10 +9,15 @@ use std::{
 
 use http::{HeaderMap, StatusCode, header};
 use muster_host::{hex_of, lock};
-use muster_proto::transport::Role;
+use muster_proto::v1::LoginResponse;
 use rustls::crypto::ring;
 
-use crate::{answer::Refusal, login::Logins, users::Stamp};
+use crate::{
+    answer::Refusal,
+    auth::{Credential, SESSION_PREFIX, is_secret},
+    login::Logins,
+    users::Stamp,
+};
 
 /// With this prefix browsers take it from this server alone, and only over TLS.
 const COOKIE: &str = "__Host-muster";
@@ -31,13 +37,6 @@ struct Session {
     began: Instant,
 }
 
-/// A logged-in user.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct User {
-    pub(crate) name: String,
-    pub(crate) role: Role,
-}
-
 impl Sessions {
     /// Begins a session; gives the cookie for it.
     pub(crate) fn begin(&self, user: &str, stamp: Stamp) -> Result<String, Refusal> {
@@ -52,40 +51,48 @@ impl Sessions {
         }
         let session = Session { user: user.to_owned(), stamp, began: Instant::now() };
         sessions.insert(secret.clone(), session);
-        Ok(cookie(&secret, LIFETIME))
+        Ok(cookie(COOKIE, &secret, LIFETIME))
     }
 
-    /// Who sends a request, if he is logged in and still the user that he was.
-    pub(crate) fn person(&self, headers: &HeaderMap, logins: &Logins) -> Result<Option<User>, Refusal> {
-        let Some(secret) = secret_in(headers) else { return Ok(None) };
+    /// Returns the credential of a request's cookie. A session of the cluster is still to be checked by the master.
+    pub(crate) fn person(&self, headers: &HeaderMap, logins: &Logins) -> Result<Option<Credential>, Refusal> {
+        let Some(secret) = cookie_in(headers, COOKIE) else { return Ok(None) };
+        if is_secret(secret, SESSION_PREFIX) {
+            return Ok(Some(Credential::Secret(secret.to_owned())));
+        }
         let known = {
             let sessions = lock(&self.0);
             let session = sessions.get(secret).filter(|session| session.began.elapsed() < LIFETIME);
             session.map(|session| (session.user.clone(), session.stamp))
         };
         let Some((name, stamp)) = known else { return Ok(None) };
-        Ok(logins.role_since(&name, stamp)?.map(|role| User { name, role }))
+        Ok(logins.role_since(&name, stamp)?.map(|role| Credential::File { name, role }))
     }
 
     /// Ends a session; gives the cookie that takes the place of its own.
     pub(crate) fn end(&self, headers: &HeaderMap) -> String {
-        if let Some(secret) = secret_in(headers) {
+        if let Some(secret) = cookie_in(headers, COOKIE) {
             lock(&self.0).remove(secret);
         }
-        cookie("", Duration::ZERO)
+        cookie(COOKIE, "", Duration::ZERO)
     }
 }
 
 /// Other sites' pages can't send it with what changes something.
-fn cookie(secret: &str, lifetime: Duration) -> String {
-    format!("{COOKIE}={secret}; Path=/; Max-Age={}; Secure; HttpOnly; SameSite=Lax", lifetime.as_secs())
+pub(super) fn cookie(name: &str, secret: &str, lifetime: Duration) -> String {
+    format!("{name}={secret}; Path=/; Max-Age={}; Secure; HttpOnly; SameSite=Lax", lifetime.as_secs())
 }
 
-fn secret_in(headers: &HeaderMap) -> Option<&str> {
+/// Returns the cookie for a session that the cluster stores.
+pub(super) fn cluster_cookie(login: &LoginResponse) -> String {
+    cookie(COOKIE, &login.session, Duration::from_millis(login.lifetime_ms))
+}
+
+pub(super) fn cookie_in<'a>(headers: &'a HeaderMap, wanted: &str) -> Option<&'a str> {
     let cookies = headers.get_all(header::COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
     let mut pairs =
         cookies.flat_map(|cookies| cookies.split(';')).filter_map(|pair| pair.trim().split_once('='));
-    pairs.find(|(name, _)| *name == COOKIE).map(|(_, secret)| secret)
+    pairs.find(|(name, _)| *name == wanted).map(|(_, secret)| secret)
 }
 
 /// Whether a request that changes something was sent by a page of this server. Every browser says where such a request comes from.
@@ -115,6 +122,7 @@ pub(crate) fn secret() -> Result<String, Refusal> {
 #[cfg(test)]
 mod tests {
     use http::HeaderValue;
+    use muster_proto::transport::Role;
 
     use super::*;
     use crate::users::Users;
@@ -134,12 +142,15 @@ mod tests {
         std::fs::write(&file, "alice one write\n").unwrap();
         let (sessions, now) = (Sessions::default(), logins());
         let begin = async || {
-            let (_, stamp) = now.login("192.0.2.1".parse().unwrap(), "alice", "one").await.unwrap();
+            let (_, stamp) = now.login("192.0.2.1".parse().unwrap(), "alice", "one", || ()).await.unwrap();
             let cookie = sessions.begin("alice", stamp).unwrap();
             headers(&[("cookie", &format!("other=1; {}", cookie.split(';').next().unwrap()))])
         };
         let cookies = begin().await;
-        let role = |logins: Logins| sessions.person(&cookies, &logins).unwrap().map(|person| person.role);
+        let role = |logins: Logins| match sessions.person(&cookies, &logins).unwrap()? {
+            Credential::File { role, .. } => Some(role),
+            Credential::Secret(_) => None,
+        };
         assert_eq!(role(logins()), Some(Role::Operator));
         for (users, left) in [("alice one read", Some(Role::Reader)), ("alice two write", None), ("", None)] {
             std::fs::write(&file, users).unwrap();
@@ -148,7 +159,7 @@ mod tests {
         std::fs::write(&file, "alice one write\n").unwrap();
         assert!(sessions.end(&cookies).contains("Max-Age=0"));
         assert_eq!(role(logins()), None);
-        assert_eq!(sessions.person(&headers(&[("cookie", "__Host-muster=")]), &logins()).unwrap(), None);
+        assert!(sessions.person(&headers(&[("cookie", "__Host-muster=")]), &logins()).unwrap().is_none());
         for _ in 0..=USER_SESSIONS_MAX {
             begin().await;
         }

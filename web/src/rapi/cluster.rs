@@ -56,7 +56,7 @@ pub(super) async fn info(ask: &ApiRequest) -> Answer {
     let cluster = get(ask).await?;
     let queue =
         |master: muster_client::Master| async move { master.jobs().get_queue(GetQueueRequest {}).await };
-    let queue = ask_master(&ask.master, queue).await?;
+    let queue = if cluster.caller_confined { None } else { Some(ask_master(&ask.master, queue).await?) };
     let hypervisor = hypervisor(&cluster);
     let mut info = json!({
         "name": cluster.name,
@@ -66,7 +66,7 @@ pub(super) async fn info(ask: &ApiRequest) -> Answer {
         "default_hypervisor": hypervisor,
         "enabled_hypervisors": [hypervisor],
         "tags": cluster.tags,
-        "max_running_jobs": queue.running_max,
+        "max_running_jobs": queue.map(|queue| queue.running_max),
         "master_netdev": cluster.master_netdev,
         "master_netmask": null,
         "primary_ip_version": 4,

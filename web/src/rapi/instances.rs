@@ -15,7 +15,7 @@ use crate::answer::{Answer, Refusal};
 const FIELDS: &str = "name uuid os tags pnode snodes admin_state status oper_state oper_ram oper_vcpus disk_template \
     disk_usage disk.sizes disk.uuids disk.names disk.spindles nic.ips nic.macs nic.networks nic.networks.names nic.modes \
     nic.links nic.bridges nic.vlans nic.names nic.uuids beparams hvparams osparams custom_beparams custom_hvparams \
-    custom_osparams custom_nicparams network_port ctime mtime serial_no";
+    custom_osparams custom_nicparams network_port ctime mtime serial_no project";
 
 async fn list(ask: &ApiRequest, names: &[&str]) -> Result<Vec<InstanceInfo>, Refusal> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();

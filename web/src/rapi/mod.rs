@@ -26,7 +26,7 @@ use self::params::Params;
 use crate::answer::{Answer, Refusal};
 
 /// All that Ganeti has; `*` is a name. Where a method is missing, it is said that it is not implemented, and not that nothing is there.
-const RESOURCES: &[&str] = &[
+pub(crate) const RESOURCES: &[&str] = &[
     "",
     "version",
     "2",
@@ -148,6 +148,12 @@ pub(crate) fn is_read(method: &Method, path: &[String]) -> bool {
     method == Method::GET || method == Method::PUT && is_query()
 }
 
+/// Whether a resource says nothing about the cluster.
+pub(crate) fn is_constant(path: &[String]) -> bool {
+    let path: Vec<&str> = path.iter().map(String::as_str).collect();
+    matches!(path[..], [] | ["version" | "2"] | ["2", "features"])
+}
+
 /// What Ganeti does not show without a password either.
 pub(crate) fn needs_login(path: &[String]) -> bool {
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
@@ -187,7 +193,8 @@ pub(crate) async fn answer(ask: &ApiRequest) -> Answer {
     }
 }
 
-fn is_at(known: &str, path: &[&str]) -> bool {
+/// Whether a path matches a pattern, in which `*` is any name.
+pub(crate) fn is_at(known: &str, path: &[&str]) -> bool {
     let known: Vec<&str> = known.split('/').filter(|part| !part.is_empty()).collect();
     known.len() == path.len() && known.iter().zip(path).all(|(known, part)| *known == "*" || known == part)
 }

@@ -2,9 +2,12 @@
 
 use maud::{Markup, html};
 use muster_core::ops::{Row, Submitter};
-use muster_proto::v1::operation::Operation;
+use muster_proto::{transport::Role, v1::operation::Operation};
 
-use super::forms::Field;
+use super::{
+    access::{ADD_TOKEN, EDIT_USER},
+    forms::{Field, Kind},
+};
 use crate::{
     answer::Refusal,
     console::{
@@ -41,10 +44,21 @@ pub(crate) struct Action {
 impl Action {
     pub(crate) fn is_permitted(&self, visit: &PageRequest) -> bool {
         match self.row.submitter {
-            Submitter::Operator => visit.may_change(),
-            Submitter::Admin => visit.user.role.is_admin(),
+            Submitter::Team(_) => visit.may_change(),
+            // Groups and the status are not the user's own to change.
+            Submitter::Owner => {
+                visit.role.is_admin() || visit.data.rights.is_stored && self.name != EDIT_USER.name
+            }
+            Submitter::Operator => visit.roles().cluster >= Role::Operator,
+            Submitter::Admin => visit.role.is_admin(),
             Submitter::Local => false,
         }
+    }
+
+    /// Whether it handles a password or a token. Such a form has no preview, which is fetched by its URL.
+    pub(super) fn has_secret(&self) -> bool {
+        self.name == ADD_TOKEN.name
+            || self.fields.iter().flat_map(Field::members).any(|field| matches!(field.kind, Kind::Password))
     }
 
     pub(crate) fn has_object(&self) -> bool {
@@ -84,7 +98,7 @@ impl Action {
     /// Renders the command that does the same, for an operator who lacks the role.
     pub(crate) fn admin_note(&self, visit: &PageRequest) -> Markup {
         html! {
-            @if visit.may_change() && !self.is_permitted(visit) {
+            @if visit.roles().cluster >= Role::Operator && !self.is_permitted(visit) {
                 p .more { "“" (self.title) "” needs the role admin. On the master, root can run " code { (self.row.command) } "." }
             }
         }

@@ -151,6 +151,7 @@ pub(crate) const RESTORE: Action = Action {
     row: &ops::InstanceAdd::ROW,
     fields: &[
         required("export", "Backup", "", Kind::Hidden),
+        optional("project", "Project", "", Kind::Hidden),
         STORED_ON,
         GENERATION,
         required("name", "Name of the new instance", "", Kind::Text),
@@ -167,6 +168,7 @@ pub(crate) const RESTORE: Action = Action {
             name: form.value("name").to_owned(),
             primary: form.value("primary").to_owned(),
             disk_template: form.value("template").to_owned(),
+            pool: form.text("pool"),
             source: Some(source),
             no_start: true,
             ..Default::default()

@@ -46,7 +46,7 @@ impl Batch {
         }
         let refused = outcomes
             .iter()
-            .filter_map(|(name, job)| Some([link("instances", name), message(job.as_ref().err()?)]));
+            .filter_map(|(name, job)| Some([link("instances", name), message(&job.as_ref().err()?.explain)]));
         let title = format!("{} of {} jobs were submitted", ids.len(), outcomes.len());
         let content = html! {
             h1 { (title) }
@@ -54,17 +54,22 @@ impl Batch {
             (table(["Instance", "Error"], refused))
         };
         let mut response = document(visit, &Page::still(title, Tab::JOBS, content), "");
-        *response.status_mut() = StatusCode::CONFLICT;
+        let is_forbidden =
+            outcomes.iter().all(|(_, job)| job.as_ref().is_err_and(|it| it.status == StatusCode::FORBIDDEN));
+        *response.status_mut() = if is_forbidden { StatusCode::FORBIDDEN } else { StatusCode::CONFLICT };
         Ok(response)
     }
 
-    async fn submit_all(self, master: Master) -> Vec<(String, Result<u64, String>)> {
+    async fn submit_all(self, master: Master) -> Vec<(String, Result<u64, Refusal>)> {
         let (mut outcomes, mut depends, mut is_stopped) = (Vec::new(), Vec::new(), false);
         for stage in self.stages {
             let (count, mut accepted) = (stage.len(), Vec::new());
             for (name, operation) in stage {
                 if is_stopped {
-                    outcomes.push((name, Err("skipped after the previous error".to_owned())));
+                    outcomes.push((
+                        name,
+                        Err(Refusal::new(StatusCode::CONFLICT, "skipped after the previous error")),
+                    ));
                     continue;
                 }
                 let request = request(operation, &self.reason, format!("{}-{}", self.id, outcomes.len()));
@@ -76,7 +81,7 @@ impl Batch {
                 .await;
                 is_stopped = matches!(job, Err(Error::Unreachable(_)));
                 accepted.extend(job.iter().map(|job| Dependency { job: *job, endings: Vec::new() }));
-                outcomes.push((name, job.map_err(|error| error.to_string())));
+                outcomes.push((name, job.map_err(Refusal::from)));
             }
             is_stopped |= accepted.len() < count;
             depends = accepted;

@@ -6,10 +6,11 @@ use maud::{Markup, html};
 use muster_proto::v1::operation::Operation;
 
 use super::{
+    access,
     action::{Action, Scope},
     backups, creation, devices, explain,
     forms::{FENCED, Field, Kind, Placeholders, optional, suggestions},
-    instances, networks, nodes, storage,
+    instances, networks, nodes, projects, storage,
     subject::Subject,
 };
 use crate::{
@@ -24,7 +25,7 @@ use crate::{
 /// Instances in one selection: a page of the list.
 pub(crate) const SELECTION_MAX: usize = 100;
 
-const ACTIONS: [&[&Action]; 7] = [
+const ACTIONS: [&[&Action]; 9] = [
     instances::ALL,
     devices::ALL,
     &[&creation::CREATE],
@@ -32,6 +33,8 @@ const ACTIONS: [&[&Action]; 7] = [
     nodes::ALL,
     networks::ALL,
     storage::ALL,
+    projects::ALL,
+    access::ALL,
 ];
 
 pub(super) const IN_TURN: Field =
@@ -50,6 +53,13 @@ pub(super) struct Confirmation {
     pub(super) target: Target,
     /// The values of fields that are left empty.
     defaults: Placeholders,
+}
+
+/// Lists the paths of all actions below `/console`, with `*` for the object.
+pub(crate) fn paths() -> impl Iterator<Item = String> {
+    let single = ACTIONS.into_iter().flatten().map(|action| action.address("").replace("//", "/*/"));
+    let several = instances::FOR_SELECTIONS.iter().map(|action| action.selection_address());
+    single.chain(several).map(|path| path.trim_start_matches("/console/").to_owned())
 }
 
 /// Renders the page at a path below `/console`.
@@ -101,6 +111,9 @@ impl Confirmation {
 
     async fn preview(&self, visit: &PageRequest, object: Option<&String>) -> Markup {
         let Some(object) = object else { return html! { p .error { "No instance is selected." } } };
+        if self.action.has_secret() {
+            return html! {};
+        }
         match self.operation(visit, object) {
             Ok(operation) => html! {
                 @if let Target::Selection(_) = self.target { p .more { "Each instance gets its own job. For " (object) ":" } }
@@ -109,6 +122,7 @@ impl Confirmation {
             Err(refusal) if visit.has("form") && self.missing_field(visit).is_none() => {
                 html! { (error(&refusal.explain)) }
             }
+            Err(_) if visit.roles().is_confined() => html! {},
             Err(_) => html! { p .more { "Fill in the form to see which hook scripts will run first." } },
         }
     }
@@ -142,6 +156,11 @@ impl Confirmation {
 
     pub(super) async fn page(&self, visit: &PageRequest, wrong: Option<&str>) -> Result<Page, Refusal> {
         let Action { scope, title, about, fields, is_harsh, .. } = *self.action;
+        // A reader of the cluster may open any form, for its preview of the hooks.
+        if visit.roles().is_confined() && !self.action.is_permitted(visit) {
+            return Err(Refusal::forbidden(format!("your roles do not allow the action {title:?}")));
+        }
+        let has_preview = !self.action.has_secret();
         let (Scope::Object(tab) | Scope::Cluster(tab)) = scope;
         let ((boxes, first), object) = match &self.target {
             Target::One(object) => ((html! {}, Some(object.clone())), Some(object)),
@@ -159,15 +178,17 @@ impl Confirmation {
             None => Subject::default(),
         };
         subject.placeholders.extend(self.defaults.clone());
-        let (preview, suggestions) = tokio::join!(preview, suggestions(fields, &visit.data));
+        let (preview, suggestions) =
+            tokio::join!(Box::pin(preview), Box::pin(suggestions(fields, &visit.data)));
         let (heading, back) = heading_and_origin(title, tab, object);
         // The hooks page asks what would run: nothing is done from there.
-        let is_question = visit.has("do");
+        let is_question = visit.has("do") && has_preview;
+        let visit = &subject.project.as_ref().map_or_else(|| visit.clone(), |project| visit.within(project));
         let content = html! {
             h1 { @if is_question { "Hook scripts for " } (heading) }
             p { (about) }
             @if let Some(wrong) = wrong { (error(wrong)) }
-            form .card method=(if is_question { "get" } else { "post" }) action=(self.address()) data-check {
+            form .card method=(if is_question { "get" } else { "post" }) action=(self.address()) data-check[has_preview] {
                 input type="hidden" name="form" value=(secret()?);
                 @if let Some(device) = &subject.device { b { (device) } }
                 (boxes)
@@ -177,7 +198,7 @@ impl Confirmation {
                 (self.action.admin_note(visit))
                 div .actions {
                     @if self.action.is_permitted(visit) && !is_question { button .(if is_harsh { "danger" } else { "primary" }) { (title) } }
-                    noscript { button formmethod="get" formnovalidate { "Update preview" } }
+                    @if has_preview { noscript { button formmethod="get" formnovalidate { "Update preview" } } }
                     a .button href=(back) { "Back" }
                 }
             }

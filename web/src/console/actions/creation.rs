@@ -40,12 +40,14 @@ pub(super) const TEMPLATE: Field = optional(
     ]),
 );
 pub(super) const PRIMARY: Field =
-    optional("primary", "Node", "Leave empty for the best node that has room", Kind::Name(Suggest::Nodes));
+    optional("primary", "Node", "Leave empty for the best node that has room", Kind::Name(Suggest::Nodes))
+        .privileged();
 const PLACEMENT: &[Field] = &[
     TEMPLATE,
     optional("pool", "Pool", "Leave empty for the default pool of that storage", Kind::Name(Suggest::Pools)),
     PRIMARY,
-    optional("secondary", "Secondary node", "Only for a mirrored disk", Kind::Name(Suggest::Nodes)),
+    optional("secondary", "Secondary node", "Only for a mirrored disk", Kind::Name(Suggest::Nodes))
+        .privileged(),
     optional("tags", "Tags", "Separated by spaces", Kind::Text),
     optional("no_start", "Do not start the instance", "", Kind::Switch),
 ];
@@ -66,6 +68,7 @@ pub(crate) const CREATE: Action = Action {
                 "An image, an OS definition, or \"none\" for an empty disk",
                 Kind::Name(Suggest::Oses),
             ),
+            optional("project", "Project", "", Kind::Project),
         ]),
         optional(
             "ssh_key",
@@ -82,7 +85,7 @@ pub(crate) const CREATE: Action = Action {
             optional(
                 "network",
                 "Network",
-                "Leave empty for the cluster's default connection",
+                "Leave empty for the default connection",
                 Kind::Name(Suggest::Networks),
             ),
             optional(
@@ -106,7 +109,8 @@ pub(super) async fn defaults(form: &PageRequest) -> Result<Placeholders, Refusal
     let [memory, vcpus, disk] = default_sizes(cluster, image_mib(&oses, form.value("os")));
     let exact =
         |mib: u64| if mib.is_multiple_of(1024) { format!("{}G", mib / 1024) } else { format!("{mib}M") };
-    let template = match form.text("pool") {
+    let project_pool = project_pool(form).await;
+    let template = match form.text("pool").or(project_pool.clone()) {
         _ if form.switch("secondary") => DiskTemplate::Mirror,
         Some(pool) => template_of_pool(form, &pool).await.unwrap_or(default_template(cluster)),
         None => default_template(cluster),
@@ -123,7 +127,18 @@ pub(super) async fn defaults(form: &PageRequest) -> Result<Placeholders, Refusal
         .into_iter()
         .filter(|(.., applies)| *applies)
         .map(|(name, value, _)| (name.to_owned(), value))
+        .chain(project_pool.map(|pool| ("pool".to_owned(), pool)))
         .collect())
+}
+
+/// Returns the first pool of a project that may use only some, unless the form chooses the storage.
+async fn project_pool(form: &PageRequest) -> Option<String> {
+    if form.switch("template") || form.switch("secondary") {
+        return None;
+    }
+    let own = form.roles().operated().next().filter(|_| form.roles().is_restricted());
+    let project = form.text("project").or(own.map(str::to_owned))?;
+    form.data.project(&project).await.ok()?.pools.filter(|pools| !pools.all)?.names.into_iter().next()
 }
 
 async fn template_of_pool(form: &PageRequest, name: &str) -> Option<DiskTemplate> {
@@ -156,6 +171,7 @@ fn creation(form: &PageRequest) -> Result<v1::InstanceAdd, Refusal> {
         name: form.value("name").to_owned(),
         primary: form.value("primary").to_owned(),
         os: form.value("os").to_owned(),
+        project: form.text("project"),
         secondary: form.text("secondary"),
         network: form.text("network"),
         pool: form.text("pool"),

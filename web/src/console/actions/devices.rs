@@ -28,7 +28,7 @@ const NETWORK: Field = optional(
 );
 const IP: Field =
     optional("ip", "IP address", "\"pool\" for the network's first free address, or \"none\"", Kind::Text);
-const MAC: Field = optional("mac", "MAC address", "Optional", Kind::Text);
+const MAC: Field = optional("mac", "MAC address", "Optional", Kind::Text).privileged();
 
 /// Describes a change of the form's device, with those of the named fields that are filled in.
 fn change(action: &str, form: &PageRequest, fields: &[&str]) -> v1::DeviceChange {

@@ -25,6 +25,9 @@ pub(crate) async fn preview(visit: &PageRequest, operation: Operation) -> Markup
         Operation::NodeEvacuate(_) | Operation::NodeMaintenance(NodeMaintenance { on: true, .. })
     );
     let size = size_of_new_instance(&operation);
+    if visit.roles().is_confined() {
+        return html! { @if let Some(size) = size { p { (size) } } };
+    }
     let request = ExplainRequest {
         operation: Some(muster_proto::v1::Operation { operation: Some(operation) }),
         reason: visit.value("reason").to_owned(),

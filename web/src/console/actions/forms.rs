@@ -21,16 +21,22 @@ pub(super) struct Field {
     pub(super) hint: &'static str,
     pub(super) kind: Kind,
     pub(super) is_required: bool,
+    /// Whether it needs a role on the whole cluster.
+    pub(super) is_privileged: bool,
 }
 
 /// The input type of a form field.
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
     Text,
+    /// Never sent back to the browser.
+    Password,
     /// Several lines.
     Lines,
     /// The name of an object; the browser suggests the existing ones.
     Name(Suggest),
+    /// A project in which the user may create instances.
+    Project,
     /// Values with their titles; the first is the default.
     Choice(&'static [(&'static str, &'static str)]),
     Switch,
@@ -52,7 +58,7 @@ pub(super) const fn optional(
     hint: &'static str,
     kind: Kind,
 ) -> Field {
-    Field { name, label, hint, kind, is_required: false }
+    Field { name, label, hint, kind, is_required: false, is_privileged: false }
 }
 
 pub(super) const fn required(
@@ -61,7 +67,7 @@ pub(super) const fn required(
     hint: &'static str,
     kind: Kind,
 ) -> Field {
-    Field { name, label, hint, kind, is_required: true }
+    Field { name, label, hint, kind, is_required: true, is_privileged: false }
 }
 
 pub(super) const fn row(fields: &'static [Field]) -> Field {
@@ -84,7 +90,8 @@ pub(super) const FENCED: Field = optional(
     "I have verified that the node is powered off",
     "If it is still running, its instances will run twice and corrupt their data.",
     Kind::Switch,
-);
+)
+.privileged();
 pub(super) const COPY_DISKS: Field =
     optional("copy_disks", "Copy unmirrored local disks to the new node", "", Kind::Switch);
 
@@ -96,12 +103,19 @@ pub(super) enum Suggest {
     Oses,
     Networks,
     Pools,
+    Projects,
 }
 
 impl Suggest {
     /// Lists the names, each with a remark that helps to choose.
     async fn names(self, data: &Source) -> Result<BTreeMap<String, String>, Refusal> {
         Ok(match self {
+            Suggest::Projects => {
+                data.projects().await?.into_iter().map(|it| (it.name, it.description)).collect()
+            }
+            Suggest::Nodes if data.rights.roles.is_restricted() => {
+                data.project_nodes().await?.into_iter().map(|node| (node, String::new())).collect()
+            }
             Suggest::Nodes => {
                 let nodes = data.nodes().await?.into_iter().filter(|node| !node.offline && !node.drained);
                 let remarks = nodes.map(|node| {
@@ -150,7 +164,8 @@ impl Suggest {
 pub(super) async fn suggestions(fields: &[Field], data: &Source) -> Result<Markup, Refusal> {
     let mut kinds = Vec::new();
     for field in fields.iter().flat_map(Field::members) {
-        if let Kind::Name(kind) = field.kind
+        let kind = if let Kind::Project = field.kind { Kind::Name(Suggest::Projects) } else { field.kind };
+        if let Kind::Name(kind) = kind
             && !kinds.contains(&kind)
         {
             kinds.push(kind);
@@ -166,6 +181,10 @@ pub(super) async fn suggestions(fields: &[Field], data: &Source) -> Result<Marku
 }
 
 impl Field {
+    pub(super) const fn privileged(self) -> Self {
+        Self { is_privileged: true, ..self }
+    }
+
     pub(super) fn members(&self) -> &[Field] {
         if let Kind::Group(fields) | Kind::Row(fields) = self.kind {
             fields
@@ -175,6 +194,9 @@ impl Field {
     }
 
     pub(super) fn render(&self, visit: &PageRequest, placeholders: &Placeholders) -> Markup {
+        if self.is_privileged && visit.roles().is_restricted() {
+            return html! {};
+        }
         let (name, value, placeholder) = (self.name, visit.value(self.name), placeholders.get(self.name));
         let hint = html! { @if !self.hint.is_empty() { small { (self.hint) } } };
         let labelled = |input: Markup| html! { label { span { (self.label) } (input) (hint) } };
@@ -186,6 +208,16 @@ impl Field {
         };
         match self.kind {
             Kind::Text => labelled(text(None)),
+            Kind::Password => labelled(
+                html! { input type="password" name=(name) required[self.is_required] autocomplete="new-password"; },
+            ),
+            Kind::Project if visit.roles().is_restricted() => labelled(select(
+                name,
+                value,
+                None,
+                visit.roles().operated().map(|project| (project, project)),
+            )),
+            Kind::Project => labelled(text(Some(format!("{:?}", Suggest::Projects)))),
             Kind::Name(kind) => labelled(text(Some(format!("{kind:?}")))),
             Kind::Lines => labelled(html! { textarea name=(name) rows="3" spellcheck="false" { (value) } }),
             Kind::Choice(choices) => labelled(select(name, value, placeholder, choices.iter().copied())),
@@ -215,8 +247,13 @@ impl Field {
         visit: &PageRequest,
         placeholders: &Placeholders,
     ) -> Markup {
-        let rows = rows.iter().filter(|def| !def.is_cluster_only);
+        let rows = rows
+            .iter()
+            .filter(|def| !def.is_cluster_only && (def.is_for_teams || !visit.roles().is_restricted()));
         let inputs = Vec::from_iter(rows.map(|def| (def, format!("{}.{}", self.name, def.name))));
+        if inputs.is_empty() {
+            return html! {};
+        }
         html! {
             details open[inputs.iter().any(|(_, name)| visit.switch(name))] {
                 summary { (self.label) }

@@ -5,7 +5,10 @@ use muster_core::{
     ops::{self, Operation as _},
     params::{BeParams, HvParams},
 };
-use muster_proto::v1::{self, operation::Operation};
+use muster_proto::{
+    convert::params::resolved,
+    v1::{self, operation::Operation},
+};
 
 use super::{
     action::{Action, Scope},
@@ -39,8 +42,14 @@ pub(crate) fn offered(instance: &v1::InstanceInfo) -> Vec<&'static Action> {
         actions.extend([&SNAPSHOT, &BACK_UP, &CLONE]);
     }
     actions.push(&ADD_TAGS);
+    actions.retain(|action| action.name != REMOVE.name || !is_protected(instance));
     actions.sort_by_key(|action| action.is_harsh);
     actions
+}
+
+/// Whether it has delete protection, as far as the listing has its parameters.
+pub(crate) fn is_protected(instance: &v1::InstanceInfo) -> bool {
+    resolved::<BeParams>(&instance.be_params).protected
 }
 
 /// Whether another node has its disks.
@@ -65,7 +74,7 @@ pub(crate) const START: Action = Action {
     row: &ops::InstanceStart::ROW,
     fields: &[
         Field { hint: "For this start only.", ..HYPERVISOR },
-        Field { hint: "For this start only.", ..BACKEND },
+        Field { hint: "For this start only.", ..BACKEND }.privileged(),
     ],
     operation: |instance, form| {
         Ok(Operation::InstanceStart(v1::InstanceStart {
@@ -207,7 +216,8 @@ pub(crate) const MODIFY: Action = Action {
             "OS parameters",
             "",
             Kind::Group(&[optional("os_params", "Changes", "One NAME=VALUE on each line", Kind::Lines)]),
-        ),
+        )
+        .privileged(),
     ],
     operation: |instance, form| {
         let change = v1::InstanceModify {

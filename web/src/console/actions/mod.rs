@@ -4,6 +4,7 @@
 //! To add one, define an [`Action`] in the file of its object, list it in that file's `ALL`, and put its button on a page.
 //! The role that it needs comes from the operation's row.
 
+pub(crate) mod access;
 mod action;
 pub(crate) mod backups;
 mod batch;
@@ -15,13 +16,15 @@ mod forms;
 pub(crate) mod instances;
 pub(crate) mod networks;
 pub(crate) mod nodes;
+pub(crate) mod projects;
+mod secrets;
 pub(crate) mod storage;
 mod subject;
 mod submit;
 
 pub(crate) use self::{
     action::Action,
-    confirm::{SELECTION_MAX, page},
+    confirm::{SELECTION_MAX, page, paths},
     explain::directory_heading,
     submit::submit,
 };

@@ -6,12 +6,13 @@ use muster_client::words::text::size;
 use muster_core::params::{BeParams, HvParams, NicParams, Params};
 use muster_proto::{
     convert::params::{resolved, settings},
-    v1::Parameter,
+    v1::{Parameter, ProjectInfo},
 };
 
 use super::{
     action::Scope,
     forms::{BACKEND, Field, HYPERVISOR, NIC, Placeholders},
+    projects::allowed_text,
 };
 use crate::{
     answer::Refusal,
@@ -29,6 +30,8 @@ pub(super) struct Subject {
     pub(super) contents: Markup,
     /// Whether its node is marked offline.
     pub(super) is_offline: bool,
+    /// The project of an instance.
+    pub(super) project: Option<String>,
     pub(super) placeholders: Placeholders,
 }
 
@@ -54,6 +57,7 @@ impl Subject {
                     ("dns", Some(network.dns.join(" "))),
                 ]);
             }
+            Scope::Object(Tab::PROJECTS) => subject.show_project(visit.data.project(name).await?),
             Scope::Cluster(Tab::INSTANCES) => {
                 let cluster = &visit.data.cluster;
                 let be = resolved::<BeParams>(&cluster.be_params);
@@ -70,6 +74,7 @@ impl Subject {
     async fn load_instance(&mut self, visit: &PageRequest, name: &str) -> Result<(), Refusal> {
         let instance = visit.data.instance(name).await?;
         self.is_offline = instance.status == "ERROR_nodeoffline";
+        self.project = Some(instance.project.clone());
         self.show([("memory", Some(size(instance.memory_mib))), ("vcpus", Some(instance.vcpus.to_string()))]);
         self.show_parameters::<HvParams>(&HYPERVISOR, &instance.hv_params);
         self.show_parameters::<BeParams>(&BACKEND, &instance.be_params);
@@ -95,6 +100,24 @@ impl Subject {
         }
         self.contents = instance_table(&[instance]);
         Ok(())
+    }
+
+    fn show_project(&mut self, project: ProjectInfo) {
+        let quota = project.quota.unwrap_or_default();
+        self.show([
+            ("description", Some(project.description)),
+            ("instances", quota.instances.map(|it| it.to_string())),
+            ("vcpus", quota.vcpus.map(|it| it.to_string())),
+            ("memory", quota.memory_mib.map(size)),
+            ("disk", quota.disk_mib.map(size)),
+        ]);
+        let lists = [
+            ("networks", project.networks),
+            ("pools", project.pools),
+            ("images", project.images),
+            ("node_groups", project.node_groups),
+        ];
+        self.show(lists.map(|(field, names)| (field, Some(allowed_text(names.as_ref())))));
     }
 
     fn show<const N: usize>(&mut self, values: [(&str, Option<String>); N]) {

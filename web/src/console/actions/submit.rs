@@ -7,16 +7,21 @@ use muster_client::{
 };
 use muster_core::ops::ClusterBalance;
 use muster_host::hex_of;
-use muster_proto::v1::{self, CancelJobRequest, RetryJobRequest, SetWatcherRequest, operation::Operation};
+use muster_proto::v1::{
+    self, CancelJobRequest, EndSessionsRequest, RetryJobRequest, SetWatcherRequest, operation::Operation,
+};
 use sha2::{Digest, Sha256};
 use tonic::Status;
 
 use super::{
+    access::ADD_TOKEN,
     batch::{self, Batch, request},
     confirm::{Confirmation, IN_TURN, Target},
+    secrets,
 };
 use crate::{
     answer::{Body, Refusal},
+    auth::Credential,
     console::{
         request::PageRequest,
         ui::{Tab, document, redirect},
@@ -25,7 +30,10 @@ use crate::{
 
 /// Handles a POST to a path below `/console`.
 pub(crate) async fn submit(visit: &PageRequest, path: &[&str]) -> Result<Response<Body>, Refusal> {
-    visit.require_operator()?;
+    // For all others the master decides, and records its refusal.
+    if let Credential::File { .. } = visit.user.credential {
+        visit.require_operator()?;
+    }
     let master = &visit.data.master;
     match *path {
         ["jobs", id, "cancel"] => {
@@ -43,6 +51,11 @@ pub(crate) async fn submit(visit: &PageRequest, path: &[&str]) -> Result<Respons
             answer(master.watcher().set_watcher(SetWatcherRequest { pause_ms: u64::from(minutes) * 60_000 }))
                 .await?;
             Ok(redirect(Tab::MAINTENANCE.path, None))
+        }
+        ["end-sessions"] => {
+            let request = EndSessionsRequest { subject: visit.value("subject").to_owned() };
+            let ended = answer(master.access().end_sessions(request)).await?.ended;
+            Ok(redirect(&format!("{}?ended={ended}", Tab::ACCESS.path), None))
         }
         ["balance"] => run_plan(visit).await,
         _ => {
@@ -63,13 +76,22 @@ fn to_job(id: u64) -> Response<Body> {
 }
 
 async fn run_action(visit: &PageRequest, confirmation: &Confirmation) -> Result<Response<Body>, Refusal> {
+    let mut form = visit.clone();
+    secrets::hash_password(&mut form).await?;
+    let token =
+        (confirmation.action.name == ADD_TOKEN.name).then(|| secrets::draw_token(&mut form)).transpose()?;
+    let visit = &form;
     // A form that is sent twice makes its jobs once.
     let id = hex_of(&Sha256::digest(format!("{} {:?}", confirmation.address(), visit.values)));
     let reason = visit.value("reason").to_owned();
     match &confirmation.target {
         Target::One(object) => {
             let request = request(confirmation.operation(visit, object)?, &reason, id);
-            Ok(to_job(muster_client::submit(&visit.data.master, request, |_| {}).await?))
+            let job = muster_client::submit(&visit.data.master, request, |_| {}).await?;
+            Ok(match token {
+                Some(secret) => secrets::show_token(visit, job, &secret).await,
+                None => to_job(job),
+            })
         }
         Target::Selection(names) if names.is_empty() => Err(Refusal::bad("select at least one instance")),
         Target::Selection(names) => {
@@ -87,6 +109,7 @@ async fn run_action(visit: &PageRequest, confirmation: &Confirmation) -> Result<
 
 /// Runs exactly the balancing plan that was previewed.
 async fn run_plan(visit: &PageRequest) -> Result<Response<Body>, Refusal> {
+    visit.on_cluster().require_operator()?;
     let expired = "cannot run the plan: it has expired; preview a new one";
     let plan = visit.data.previewed_plan(visit.value("plan"));
     let plan = plan.ok_or_else(|| Refusal::new(StatusCode::CONFLICT, expired))?;

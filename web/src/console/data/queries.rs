@@ -3,22 +3,31 @@
 use std::sync::Arc;
 
 use muster_client::{Master, ask};
-use muster_proto::v1::{
-    ClusterInfo, ExportInfo, FindExportsRequest, FindJobsRequest, GetClusterRequest, GetJobRequest,
-    GroupInfo, InstanceInfo, Job, JobStatus, ListExportsRequest, ListGroupsRequest, ListInstancesRequest,
-    ListJobsRequest, ListNetworksRequest, ListNodesRequest, ListSchedulesRequest, NetworkInfo, NodeInfo,
-    ScheduleInfo, SummarizeRequest,
+use muster_proto::{
+    transport::Role,
+    v1::{
+        ClusterInfo, ExportInfo, FindExportsRequest, FindJobsRequest, GetClusterRequest, GetJobRequest,
+        GroupInfo, InstanceInfo, Job, JobStatus, ListAccessRequest, ListAccessResponse, ListExportsRequest,
+        ListGroupsRequest, ListInstancesRequest, ListJobsRequest, ListNetworksRequest, ListNodesRequest,
+        ListProjectsRequest, ListSchedulesRequest, NetworkInfo, NodeInfo, ProjectInfo, ScheduleInfo,
+        SearchAuditRequest, SearchAuditResponse, SummarizeRequest,
+    },
 };
 use tonic::{Code, Response, Status};
 
 use super::Shared;
-use crate::answer::Refusal;
+use crate::{
+    answer::Refusal,
+    auth::{Credential, User},
+    console::rights::{Rights, Roles, role_named},
+};
 
 /// One user's access to the cluster, for one page.
 #[derive(Clone)]
 pub(crate) struct Source {
     pub(crate) master: Master,
     pub(crate) cluster: Arc<ClusterInfo>,
+    pub(crate) rights: Arc<Rights>,
     pub(crate) shared: Arc<Shared>,
 }
 
@@ -28,7 +37,8 @@ pub(super) async fn query<R: Clone, T, F: Future<Output = Result<Response<T>, St
     request: R,
     call: impl Fn(Master, R) -> F,
 ) -> Result<T, Status> {
-    ask(master, |master| call(master, request.clone())).await
+    // Boxed: pages nest and join their queries, and an unoptimized build copies each level to the stack.
+    Box::pin(ask(master, |master| call(master, request.clone()))).await
 }
 
 /// Falls back to the full listing during an upgrade, while the master has no `SummaryService`.
@@ -57,10 +67,50 @@ pub(super) async fn instance_summaries(master: &Master) -> Result<Vec<InstanceIn
 }
 
 impl Source {
-    pub(crate) async fn open(master: Master, shared: Arc<Shared>) -> Result<Self, Refusal> {
-        let cluster =
-            ask(&master, async |master| master.queries().get_cluster(GetClusterRequest {}).await).await?;
-        Ok(Self { master, cluster: Arc::new(cluster), shared })
+    pub(crate) async fn open(gateway: &Master, user: &User, shared: Arc<Shared>) -> Result<Self, Refusal> {
+        let (master, mut rights) = Rights::fetch(gateway, user).await?;
+        let cluster = if rights.roles.highest() == Role::None {
+            ClusterInfo::default()
+        } else {
+            ask(&master, async |master| master.queries().get_cluster(GetClusterRequest {}).await).await?
+        };
+        // The role of this daemon limits those of the users file.
+        if let (Credential::File { role, .. }, Some(granted)) =
+            (&user.credential, role_named(&cluster.caller_role))
+        {
+            rights.roles = Roles::on_cluster(granted.min(*role));
+        }
+        Ok(Self { master, cluster: Arc::new(cluster), rights: Arc::new(rights), shared })
+    }
+
+    async fn list_projects(&self, names: Vec<String>) -> Result<Vec<ProjectInfo>, Status> {
+        let request = ListProjectsRequest { names };
+        Ok(query(&self.master, request, async |master, it| master.access().list_projects(it).await)
+            .await?
+            .projects)
+    }
+
+    /// Lists the user's projects; none while the master is too old to have any.
+    pub(crate) async fn projects(&self) -> Result<Vec<ProjectInfo>, Refusal> {
+        Ok(or_full(self.list_projects(Vec::new()).await, async { Ok(Vec::new()) }).await?)
+    }
+
+    pub(crate) async fn project(&self, name: &str) -> Result<ProjectInfo, Refusal> {
+        only(self.list_projects(vec![name.to_owned()]).await)
+    }
+
+    /// Lists the nodes that the projects may use in which the user is an operator.
+    pub(crate) async fn project_nodes(&self) -> Result<Vec<String>, Refusal> {
+        let projects = self.list_projects(self.rights.roles.operated().map(str::to_owned).collect()).await?;
+        Ok(projects.into_iter().flat_map(|project| project.nodes).collect())
+    }
+
+    pub(crate) async fn access(&self) -> Result<ListAccessResponse, Refusal> {
+        Ok(ask(&self.master, async |master| master.access().list_access(ListAccessRequest {}).await).await?)
+    }
+
+    pub(crate) async fn audit(&self, request: SearchAuditRequest) -> Result<SearchAuditResponse, Refusal> {
+        Ok(query(&self.master, request, async |master, it| master.access().search_audit(it).await).await?)
     }
 
     /// Lists all instances, with the fields of `SummarizeInstances`.
@@ -171,6 +221,9 @@ impl Source {
     }
 
     pub(crate) async fn schedules(&self) -> Result<Vec<ScheduleInfo>, Refusal> {
+        if self.rights.roles.is_confined() {
+            return Ok(Vec::new());
+        }
         Ok(ask(&self.master, async |master| master.schedules().list_schedules(ListSchedulesRequest {}).await)
             .await?
             .schedules)

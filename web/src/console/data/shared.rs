@@ -1,4 +1,5 @@
-//! The state that all users of the console share. Every reader may see all of it.
+//! The state that all users of the console share. A cache's keys include the user's view, and the history is
+//! read only by the UUID of an instance that the master has listed for the user.
 
 use std::{
     sync::{Arc, Mutex},

@@ -40,8 +40,17 @@ pub(crate) struct Plan {
 }
 
 impl Source {
+    /// Returns a cache key that only users who see the same objects share.
+    fn key(&self, query: &str) -> String {
+        format!("{:?} {query}", self.rights.roles.view)
+    }
+
     fn wait_max(&self) -> Duration {
-        if self.cluster.nodes <= SMALL_CLUSTER_NODES { WAIT_MAX } else { Duration::ZERO }
+        if self.cluster.nodes <= SMALL_CLUSTER_NODES || self.rights.roles.is_confined() {
+            WAIT_MAX
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// Queries all nodes, unless the cache has a result of the current configuration.
@@ -58,7 +67,7 @@ impl Source {
     {
         let wanted = Freshness { age_max, version: self.cluster.serial, wait_max: self.wait_max() };
         let master = self.master.clone();
-        cache.get("", wanted, async move { Ok(query(&master, R::default(), call).await?) }).await
+        cache.get(&self.key(""), wanted, async move { Ok(query(&master, R::default(), call).await?) }).await
     }
 
     pub(crate) async fn findings(&self) -> Cached<VerifyResponse> {
@@ -72,6 +81,10 @@ impl Source {
 
     /// Lists the current images, and the OS definitions of the master's node alone.
     pub(crate) async fn oses_of_master(&self) -> Result<ListNodeOsesResponse, Refusal> {
+        // That node may be outside a project's node groups.
+        if self.rights.roles.is_confined() {
+            return Ok(self.oses().await.transpose()?.as_deref().cloned().unwrap_or_default());
+        }
         Ok(query(&self.master, ListNodeOsesRequest { nodes: vec![self.cluster.master.clone()] }, list_oses)
             .await?)
     }
@@ -91,7 +104,7 @@ impl Source {
 
     /// Searches the records of jobs, archived ones too.
     pub(crate) async fn hook_runs(&self, request: ListHookRunsRequest) -> Cached<ListHookRunsResponse> {
-        let (key, master) = (format!("{request:?}"), self.master.clone());
+        let (key, master) = (self.key(&format!("{request:?}")), self.master.clone());
         let call = |master: Master, it| async move { master.hook_runs().list_hook_runs(it).await };
         let wanted = Freshness { age_max: HOOKS_AGE_MAX, version: 0, wait_max: self.wait_max() };
         self.shared.hook_runs.get(&key, wanted, async move { Ok(query(&master, request, call).await?) }).await
@@ -109,12 +122,12 @@ impl Source {
                     .await?;
             Ok(instances.into_iter().filter_map(|it| Some((it.name, it.running?.agent?))).collect())
         };
-        self.shared.agents.get(key, AGENTS, fetch).await.and_then(Result::ok).unwrap_or_default()
+        self.shared.agents.get(&self.key(key), AGENTS, fetch).await.and_then(Result::ok).unwrap_or_default()
     }
 
     /// Plans once for each request and `attempt`, so that a plan does not change while somebody reads it.
     pub(crate) async fn plan(&self, request: PlanBalanceRequest, attempt: u64) -> Cached<Plan> {
-        let (key, master) = (format!("{attempt} {request:?}"), self.master.clone());
+        let (key, master) = (self.key(&format!("{attempt} {request:?}")), self.master.clone());
         let fetch = async move {
             let late =
                 |_| Status::deadline_exceeded(format!("planning took over {} s", PLAN_TIMEOUT.as_secs()));

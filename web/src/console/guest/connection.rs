@@ -10,10 +10,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use crate::answer::Refusal;
+use crate::{answer::Refusal, console::rights::Roles};
 
 /// Screens and serial consoles together. Each is one of the 256 calls that the master takes on a connection.
 const OPEN_MAX: usize = 50;
+/// Of those, the number that is kept for operators of the whole cluster.
+const RESERVED: usize = 5;
 /// Messages to the guest that may wait: it takes input only as fast as its serial line.
 const INPUTS_MAX: usize = 64;
 
@@ -63,8 +65,10 @@ impl Slots {
         Self(Arc::new(Semaphore::new(OPEN_MAX)))
     }
 
-    pub(super) fn take(&self) -> Result<OwnedSemaphorePermit, Refusal> {
-        let why = format!("{OPEN_MAX} screens and consoles are already open; try again later");
-        self.0.clone().try_acquire_owned().map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why))
+    pub(super) fn take(&self, roles: &Roles) -> Result<OwnedSemaphorePermit, Refusal> {
+        let reserved = if roles.is_restricted() { RESERVED } else { 0 };
+        let why = format!("{} screens and consoles are already open; try again later", OPEN_MAX - reserved);
+        let slot = self.0.clone().try_acquire_owned().ok().filter(|_| self.0.available_permits() >= reserved);
+        slot.ok_or_else(|| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why))
     }
 }

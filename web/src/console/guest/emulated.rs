@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{
     answer::{Body, Refusal, whole},
+    auth::Credential,
     console::{
         live::{RenderedPage, events},
         request::{PageRequest, encoded},
@@ -34,9 +35,9 @@ const PICTURE_PERIOD: Duration = Duration::from_millis(50);
 /// A terminal that no browser shows is closed after so long.
 const LEFT_LIMIT: Duration = Duration::from_secs(10);
 
-/// The open terminals: one per instance and user, shared by all of that user's windows.
+/// The open terminals: one per instance and credential, shared by all of its windows.
 pub(crate) struct Terminals {
-    open: Arc<Mutex<HashMap<(String, String), Terminal>>>,
+    open: Arc<Mutex<HashMap<(Credential, String), Terminal>>>,
     slots: Slots,
 }
 
@@ -54,11 +55,11 @@ impl Terminals {
     /// The terminal of an instance; a new one where there is none, or it has ended.
     async fn open(&self, visit: &PageRequest, name: &str) -> Result<Terminal, Refusal> {
         visit.require_operator()?;
-        let key = (visit.user.name.clone(), name.to_owned());
+        let key = (visit.user.credential.clone(), name.to_owned());
         if let Some(terminal) = lock(&self.open).get(&key) {
             return Ok(terminal.clone());
         }
-        let slot = self.slots.take()?;
+        let slot = self.slots.take(visit.roles())?;
         let (typed, output) = Device::Serial.connect(&visit.data.master, name).await?;
         let (picture, shown) = watch::channel(RenderedPage::default());
         lock(&self.open).insert(key, Terminal { typed: typed.clone(), shown: shown.clone() });

@@ -46,9 +46,14 @@ impl Guests {
         is_allowed: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Result<Response<Body>, Refusal> {
         visit.require_operator()?;
-        tracing::info!(user = visit.user.name, instance, device = device.name(), "connecting to a guest");
+        tracing::info!(
+            user = visit.data.rights.name,
+            instance,
+            device = device.name(),
+            "connecting to a guest"
+        );
         let (master, instance) = (visit.data.master.clone(), instance.to_owned());
-        Relay { master, instance, device, is_allowed, _slot: self.slots.take()? }.accept(head)
+        Relay { master, instance, device, is_allowed, _slot: self.slots.take(visit.roles())? }.accept(head)
     }
 
     pub(crate) async fn page(
@@ -78,7 +83,7 @@ impl Guests {
             return Ok(document(visit, &Page::live(title, Tab::INSTANCES, parts.collect()), address));
         }
         // A script cannot learn why a handshake was refused.
-        drop(self.slots.take()?);
+        drop(self.slots.take(visit.roles())?);
         let page = Page::still(title, Tab::INSTANCES, html! { (head) @if is_installed { (viewer(device)) } });
         let mut response = document(visit, &page, address);
         response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));

@@ -69,35 +69,34 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
     }
     let mut states = Vec::from_iter(states);
     states.sort_by_key(|(_, state)| state.severity() != Severity::Bad);
-    let list: List<'_, (&String, State<'_>)> = List {
+    let mut columns: Vec<Column<(&String, State<'_>)>> = vec![
+        Column::new("name", "Instance", |(name, _)| link("backups", name), |(name, _)| Order::text(name)),
+        Column::new(
+            "status",
+            "Schedule",
+            |(_, it)| badge(it.severity(), it.status()),
+            |(_, it)| Order::text(it.status()),
+        ),
+        Column::new(
+            "time",
+            "Newest backup (UTC)",
+            |(_, it)| it.newest.map_or(name("none"), taken),
+            |(_, it)| Order::number(it.newest.map_or(0, |it| it.created_ms)),
+        ),
+        Column::new("node", "Stored on", |(_, it)| name(it.node()), |(_, it)| Order::text(it.node())),
+        Column::new("detail", "Details", |(_, it)| message(it.detail()), |(_, it)| Order::text(it.detail())),
+    ];
+    // Schedules belong to the cluster.
+    let is_confined = visit.roles().is_confined();
+    columns.retain(|column| !is_confined || !["status", "detail"].contains(&column.name));
+    let list = List {
         what: "instance",
-        columns: &[
-            Column::new("name", "Instance", |(name, _)| link("backups", name), |(name, _)| Order::text(name)),
-            Column::new(
-                "status",
-                "Schedule",
-                |(_, it)| badge(it.severity(), it.status()),
-                |(_, it)| Order::text(it.status()),
-            ),
-            Column::new(
-                "time",
-                "Newest backup (UTC)",
-                |(_, it)| it.newest.map_or(name("none"), taken),
-                |(_, it)| Order::number(it.newest.map_or(0, |it| it.created_ms)),
-            ),
-            Column::new("node", "Stored on", |(_, it)| name(it.node()), |(_, it)| Order::text(it.node())),
-            Column::new(
-                "detail",
-                "Details",
-                |(_, it)| message(it.detail()),
-                |(_, it)| Order::text(it.detail()),
-            ),
-        ],
+        columns: &columns,
         found_by: |(name, it)| [name.as_str(), it.status(), it.node()].join(" "),
     };
     let columns = ["Schedule", "Selects", "Stored on", "Keeps", "Next run (UTC)", ""];
     let schedules = table(columns, schedules.iter().filter_map(|it| schedule(visit, it)));
-    let parts = vec![
+    let mut parts = vec![
         ("title", title("Backups", html! {})),
         (
             "schedules",
@@ -106,12 +105,13 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
         (
             "rows",
             section(
-                "Instances with a backup or a schedule",
+                if is_confined { "Instances with a backup" } else { "Instances with a backup or a schedule" },
                 html! {},
                 list.render(visit, &states, |_| html! {}),
             ),
         ),
     ];
+    parts.retain(|(id, _)| *id != "schedules" || !is_confined);
     Ok(Page::live("Backups", Tab::BACKUPS, parts))
 }
 
@@ -171,7 +171,8 @@ pub(super) fn consistency(keyword: &str) -> Markup {
 pub(super) fn rows<'a>(visit: &PageRequest, exports: impl Iterator<Item = &'a ExportInfo>) -> Markup {
     let rows = exports.map(|it| {
         let number = it.generation.as_ref().map(|it| it.number.to_string()).unwrap_or_default();
-        let which = [("node", it.node.as_str()), ("generation", &number), ("export", &it.uuid)];
+        let which = [("node", it.node.as_str()), ("generation", &number), ("export", &it.uuid), ("project", &it.project)];
+        let visit = &visit.within(&it.project);
         let (kind, stored) = match &it.generation {
             Some(it) => (format!("generation {number}"), byte_count(it.stored_bytes)),
             None => ("plain export".to_owned(), String::new()),

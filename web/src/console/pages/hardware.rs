@@ -11,7 +11,7 @@ use muster_proto::{
 use crate::console::{
     actions::{
         devices,
-        instances::{MODIFY, REBOOT},
+        instances::{MODIFY, REBOOT, is_protected},
     },
     request::PageRequest,
     ui::{Severity, badge, link, message, name, section, table},
@@ -47,7 +47,7 @@ pub(super) fn disks(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
             },
             html! {
                 (devices::GROW_DISK.button_with(visit, &instance.name, "Grow", device))
-                @if instance.disks.len() > 1 { (devices::REMOVE_DISK.button_with(visit, &instance.name, "Remove", device)) }
+                @if instance.disks.len() > 1 && !is_protected(instance) { (devices::REMOVE_DISK.button_with(visit, &instance.name, "Remove", device)) }
             },
         ]
     });

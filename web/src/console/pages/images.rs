@@ -24,7 +24,7 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
         let severity = if copies == 0 { Severity::Bad } else { Severity::Good };
         Some([
             name(&image.name),
-            html! { @if surveyed.images.contains(image) { (badge(severity, &counted(copies, "node"))) } },
+            html! { @if surveyed.images.contains(image) && !visit.roles().is_confined() { (badge(severity, &counted(copies, "node"))) } },
             name(format!("{}, {}", content.format, byte_count(content.file_bytes))),
             name(byte_count(content.virtual_bytes)),
             html! { code title=(content.sha256) { (content.sha256.get(..12).unwrap_or_default()) } },

@@ -18,7 +18,8 @@ use crate::{
         actions::{
             self,
             backups::{CLONE, REMOVE_SNAPSHOT, ROLL_BACK},
-            instances::REMOVE_TAGS,
+            instances::{REMOVE_TAGS, is_protected},
+            projects::MOVE_INSTANCE,
         },
         request::{PageRequest, encoded},
         ui::{
@@ -33,6 +34,7 @@ const BACKUPS_MAX: usize = 5;
 
 pub(super) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusal> {
     let instance = &visit.data.instance(name).await?;
+    let visit = &visit.within(&instance.project);
     let (data, name) = (&visit.data, &instance.name);
     let (own_jobs, exports, agents) = tokio::join!(
         data.jobs(FindJobsRequest { target: Some(name.clone()), ..Default::default() }),
@@ -92,6 +94,7 @@ fn running_value<'a>(instance: &'a InstanceInfo, parameter: &str) -> Option<&'a 
 fn head(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     let badges = html! {
         (instance_badge(instance))
+        @if is_protected(instance) { (badge(Severity::Busy, "protected")) }
         @if let Some(job) = instance.blocked_by { (badge(Severity::Warning, "locked by a killed job")) (link("jobs", &job.to_string())) }
     };
     html! { (title(&instance.name, badges)) p .actions { (buttons(visit, instance)) } }
@@ -100,10 +103,15 @@ fn head(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
 fn about(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     let remove_tags =
         REMOVE_TAGS.button_with(visit, &instance.name, "Remove tags", &[("tags", &instance.tags.join(" "))]);
+    let project = html! {
+        (link("projects", &instance.project))
+        @if visit.role.is_admin() { " " (MOVE_INSTANCE.button(visit, &instance.name)) }
+    };
     facts(vec![
         ("Paused", fields::pause_text(instance).and_then(text)),
         ("Automatic restarts", instance.restart.as_ref().map(restarts)),
         ("Recovery", fields::recovery_text(instance).and_then(text)),
+        ("Project", (!instance.project.is_empty()).then_some(project)),
         ("Node", Some(link("nodes", &instance.primary))),
         ("Secondary node", links("nodes", &instance.secondaries)),
         ("Memory", Some(html! { (size(instance.memory_mib)) (pending_mark(instance, "be", "maxmem")) })),
@@ -130,7 +138,7 @@ fn snapshots(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     let rows = instance.snapshots.iter().rev().map(|it| {
         let which = &[("name", it.name.as_str())];
         let buttons = html! {
-            @if !instance.admin_up { (ROLL_BACK.button_with(visit, &instance.name, ROLL_BACK.title, which)) }
+            @if !instance.admin_up && !is_protected(instance) { (ROLL_BACK.button_with(visit, &instance.name, ROLL_BACK.title, which)) }
             (CLONE.button_with(visit, &instance.name, CLONE.title, &[("snapshot", &it.name)]))
             (REMOVE_SNAPSHOT.button_with(visit, &instance.name, "Remove", which))
         };

@@ -5,7 +5,10 @@ use std::time::Instant;
 use maud::{Markup, html};
 use muster_client::{fields, words::text::size};
 use muster_host::lock;
-use muster_proto::v1::{AgentReport, InstanceInfo};
+use muster_proto::{
+    transport::Role,
+    v1::{AgentReport, InstanceInfo},
+};
 
 use super::{instance, usage};
 use crate::{
@@ -71,6 +74,15 @@ impl<'a> Row<'a> {
         Vec::from_iter(words.chain(self.addresses()).chain([of_instance(self.instance).1])).join(" ")
     }
 
+    fn project_column() -> Column<Self> {
+        Column::new(
+            "project",
+            "Project",
+            |it| link("projects", &it.instance.project),
+            |it| Order::text(&it.instance.project),
+        )
+    }
+
     fn columns() -> [Column<Self>; 9] {
         [
             Column::new("name", "Instance", Self::name_cell, |it| Order::text(&it.instance.name)),
@@ -132,6 +144,7 @@ fn passes(visit: &PageRequest, instance: &InstanceInfo) -> bool {
     let is_on_node =
         instance.primary.strip_prefix(node).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
     has_status
+        && ["", &instance.project].contains(&visit.value("project"))
         && (node.is_empty() || is_on_node)
         && (tag.is_empty() || instance.tags.iter().any(|it| it == tag))
 }
@@ -149,13 +162,18 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
             instance,
             agent: agents.get(&instance.name).filter(|_| needs_agent(instance)),
             load: history.latest(now, instance, Metric::Cpu),
-            is_selectable: visit.may_change(),
+            is_selectable: visit.roles().within(&instance.project) >= Role::Operator,
         }))
     };
-    let list = List { what: "instance", columns: &Row::columns(), found_by: Row::search_text };
+    let has_projects = instances.iter().any(|it| !matches!(it.project.as_str(), "" | "default"));
+    let mut columns = Vec::from(Row::columns());
+    if has_projects {
+        columns.insert(2, Row::project_column());
+    }
+    let list = List { what: "instance", columns: &columns, found_by: Row::search_text };
     let menu = |row: &Row<'_>| {
         html! {
-            @if visit.may_change() {
+            @if row.is_selectable {
                 details .menu { summary aria-label={ "Actions on " (row.instance.name) } { "⋯" } div { (instance::buttons(visit, row.instance)) } }
             }
         }
@@ -165,7 +183,7 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
             "search",
             html! { (title("Instances", CREATE.button(visit, ""))) (list.search(visit, filters(visit))) },
         ),
-        ("toolbar", html! { @if visit.may_change() && !rows.is_empty() { (selection_form()) } }),
+        ("toolbar", html! { @if visit.may_change() && !rows.is_empty() { (selection_form(visit)) } }),
         ("rows", list.rows(visit, &rows, |row| passes(visit, row.instance), menu)),
     ];
     Ok(Page::live("Instances", Tab::INSTANCES, parts))
@@ -176,17 +194,19 @@ fn filters(visit: &PageRequest) -> Markup {
         select name="status" aria-label="Status" {
             @for (value, label) in STATUSES { option value=(value) selected[visit.value("status") == value] { (label) } }
         }
-        @for (name, label) in [("node", "Node"), ("tag", "Tag")] {
+        @for (name, label) in [("project", "Project"), ("node", "Node"), ("tag", "Tag")] {
             input name=(name) value=(visit.value(name)) placeholder=(label) aria-label=(label) size="9" autocapitalize="off";
         }
     }
 }
 
-fn selection_form() -> Markup {
+fn selection_form(visit: &PageRequest) -> Markup {
     html! {
         form #selection .actions method="get" {
             label .switch { input #select-all type="checkbox" hidden; span #selected { "Selection" } }
-            @for action in FOR_SELECTIONS { button formaction=(action.selection_address()) { (action.title) } }
+            @for action in FOR_SELECTIONS.iter().filter(|action| action.is_permitted(visit)) {
+                button formaction=(action.selection_address()) { (action.title) }
+            }
         }
     }
 }

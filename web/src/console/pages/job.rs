@@ -49,10 +49,12 @@ pub(super) async fn cancel_page(visit: &PageRequest, id: &str) -> Result<Page, R
             @if !job.child_jobs.is_empty() {
                 p { "This cancels the jobs that it submitted. Those that have finished are not undone." }
             }
-            label .switch { input type="checkbox" name="kill" value="yes"; "Kill its scripts and calls immediately" }
-            small { "Use this if the job hangs." }
+            @if !visit.roles().is_restricted() {
+                label .switch { input type="checkbox" name="kill" value="yes"; "Kill its scripts and calls immediately" }
+                small { "Use this if the job hangs." }
+            }
             div .actions {
-                @if !is_going(&job) { "The job has ended." } @else if visit.may_change() { button .danger { "Cancel job" } }
+                @if !is_going(&job) { "The job has ended." } @else if visit.within(&job.project).may_change() { button .danger { "Cancel job" } }
                 a .button href={ "/console/jobs/" (job.id) } { "Back" }
             }
         }
@@ -167,6 +169,7 @@ fn object(job: &Job) -> Option<Markup> {
         ("NETWORK", "networks"),
         ("STORAGE", "pools"),
         ("BACKUP", "backups"),
+        ("PROJECT", "projects"),
     ];
     let has_page = !name.is_empty() && !operation.starts_with("GROUP") && !operation.contains("SCHEDULE");
     pages.into_iter().find(|(word, _)| has_page && operation.contains(word)).map(|(_, kind)| link(kind, name))
@@ -182,7 +185,10 @@ fn about(job: &Job) -> Markup {
     facts(vec![
         ("Job", text(job.id.to_string())),
         ("Object", object(job)),
+        ("Project", text(&job.project)),
         ("Submitted by", text(who(job).0)),
+        ("Caller", job.caller.as_ref().and_then(|it| text(format!("{}:{}", it.kind, it.name)))),
+        ("Submitted from", job.caller.as_ref().and_then(|it| text(&it.address))),
         ("Submitted via", who(job).1.and_then(|service| text(format!("a service running as {service}")))),
         ("Reason", text(&job.reason)),
         ("Submitted (UTC)", Some(moment(job.submitted_ms))),

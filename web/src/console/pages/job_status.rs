@@ -79,7 +79,7 @@ pub(super) fn script_words(job: &Job) -> Option<String> {
 }
 
 pub(super) fn buttons(visit: &PageRequest, job: &Job) -> Markup {
-    let id = job.id.to_string();
+    let (visit, id) = (&visit.within(&job.project), job.id.to_string());
     html! {
         @if visit.may_change() && is_deferred(job) {
             form method="post" action={ "/console/jobs/" (id) "/retry" } { button { "Retry now" } }

@@ -68,7 +68,7 @@ fn watcher(visit: &PageRequest, state: &WatcherInfo) -> Markup {
     let is_held = state.paused_until_ms.is_some() || state.recovery_suspended;
     let (minutes, label) = if is_held { (0, "Continue") } else { (60, "Pause for an hour") };
     let button = html! {
-        @if visit.user.role.is_admin() { form method="post" action="/console/watcher" { button name="minutes" value=(minutes) { (label) } } }
+        @if visit.role.is_admin() { form method="post" action="/console/watcher" { button name="minutes" value=(minutes) { (label) } } }
     };
     let mut recoveries = Vec::from_iter(&state.node_recoveries);
     recoveries.sort();

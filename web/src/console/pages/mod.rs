@@ -1,5 +1,7 @@
 //! The pages. `routes` maps a path to its page.
 
+mod access;
+mod audit;
 mod backups;
 mod balance;
 mod hardware;
@@ -18,6 +20,7 @@ mod nodes;
 mod overview;
 mod pools;
 mod problems;
+mod projects;
 mod remedies;
 mod routes;
 mod usage;

@@ -7,7 +7,7 @@ use muster_proto::v1::{
     InstanceInfo, Job, JobStatus, ListPendingRequest, NodeInfo, PendingNode, VerifyResponse,
 };
 
-use super::{jobs, map, problems};
+use super::{jobs, map, problems, projects};
 use crate::{
     answer::Refusal,
     console::{
@@ -20,6 +20,8 @@ use crate::{
 const RECENT_MS: u64 = 24 * 3600 * 1000;
 const FAILED_MAX: usize = 5;
 const ACTIVE_MAX: usize = 20;
+const PROJECTS_MAX: usize = 10;
+const TROUBLED_MAX: usize = 20;
 
 pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     let data = &visit.data;
@@ -29,10 +31,7 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     // Last, because a refresh would compete with the other queries.
     let cached = data.findings().await;
     let found = cached.as_ref().and_then(|result| result.as_deref().ok());
-    let active: Vec<_> = jobs.iter().filter(|job| job.ended_ms.is_none()).collect();
-    let since = wall_clock_ms().saturating_sub(RECENT_MS);
-    let failed: Vec<_> =
-        jobs.iter().filter(|job| job.status() == JobStatus::Error && job.ended_ms > Some(since)).collect();
+    let (active, failed) = active_and_failed(&jobs);
     let parts = vec![
         ("state", title(&data.cluster.name, found.map(health).unwrap_or_default())),
         ("counts", counts(&nodes, &instances, active.len())),
@@ -46,6 +45,49 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
         ("failed", some_jobs("Failed in the last 24 hours", &failed, FAILED_MAX)),
     ];
     Ok(Page::live(&data.cluster.name, Tab::OVERVIEW, parts))
+}
+
+/// Renders the overview of a user who has roles only in projects.
+pub(super) async fn of_projects(visit: &PageRequest) -> Result<Page, Refusal> {
+    if visit.roles().projects.is_empty() {
+        let content = html! {
+            h1 { "No access yet" }
+            p { "You are logged in, but have no role. Ask an admin for a grant, then reload this page." }
+        };
+        return Ok(Page::still("No access yet", Tab::OVERVIEW, content));
+    }
+    let data = &visit.data;
+    let (all, instances, jobs) =
+        tokio::try_join!(data.projects(), data.instances(), data.unsuccessful_jobs())?;
+    let (active, failed) = active_and_failed(&jobs);
+    let troubled = instances
+        .into_iter()
+        .filter(|it| matches!(status::of_instance(it).0, Severity::Bad | Severity::Warning));
+    let troubled = Vec::from_iter(troubled.take(TROUBLED_MAX));
+    let summaries = html! {
+        @for project in all.iter().take(PROJECTS_MAX) { (projects::summary(visit, project)) }
+        @if all.len() > PROJECTS_MAX { p { a href=(Tab::PROJECTS.path) { "Show all " (all.len()) " projects" } } }
+    };
+    let findings = html! {
+        @if !troubled.is_empty() {
+            @let all = html! { a href="/console/instances?status=problem" { "Show in the instance list" } };
+            (section("Needs attention", all, status::instance_table(&troubled)))
+        }
+    };
+    let parts = vec![
+        ("state", title(&data.cluster.name, html! {})),
+        ("projects", summaries),
+        ("findings", findings),
+        ("jobs", some_jobs("Jobs running or waiting", &active, ACTIVE_MAX)),
+        ("failed", some_jobs("Failed in the last 24 hours", &failed, FAILED_MAX)),
+    ];
+    Ok(Page::live(&data.cluster.name, Tab::OVERVIEW, parts))
+}
+
+fn active_and_failed(jobs: &[Job]) -> (Vec<&Job>, Vec<&Job>) {
+    let since = wall_clock_ms().saturating_sub(RECENT_MS);
+    let failed = jobs.iter().filter(|job| job.status() == JobStatus::Error && job.ended_ms > Some(since));
+    (jobs.iter().filter(|job| job.ended_ms.is_none()).collect(), failed.collect())
 }
 
 fn some_jobs(heading: &str, all: &[&Job], rows_max: usize) -> Markup {

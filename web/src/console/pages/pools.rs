@@ -74,6 +74,11 @@ fn defined(pools: &[PoolInfo]) -> impl Iterator<Item = (&PoolInfo, &StoragePool)
 
 pub(super) async fn list(visit: &PageRequest) -> Page {
     let rows = loaded(&visit.data.pools().await, WAITING, |listed| {
+        if visit.roles().is_confined() {
+            let rows =
+                defined(&listed.pools).map(|(info, pool)| [link("pools", &pool.name), kind(info, pool)]);
+            return table(["Pool", "Kind"], rows);
+        }
         let rows = defined(&listed.pools).map(|(info, pool)| {
             [
                 link("pools", &pool.name),
@@ -105,6 +110,11 @@ pub(super) async fn page(visit: &PageRequest, wanted: &str) -> Page {
 }
 
 fn details(visit: &PageRequest, info: &PoolInfo, pool: &StoragePool) -> Markup {
+    if visit.roles().is_confined() {
+        let about =
+            facts(vec![("Kind", Some(kind(info, pool))), ("Instances", links("instances", &info.instances))]);
+        return html! { h1 { (pool.name) } (about) };
+    }
     let is_removable =
         info.instances.is_empty() && PoolName::parse(&pool.name).is_ok_and(|it| !it.is_built_in());
     let mut about = vec![

@@ -2,22 +2,24 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::{FutureExt, future::BoxFuture};
 use http::StatusCode;
 use muster_client::Master;
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{
-    backups, balance, hooks, images, instance, instances, job, jobs, maintenance, networks, nodes, overview,
-    pools, problems,
+    access, audit, backups, balance, hooks, images, instance, instances, job, jobs, maintenance, networks,
+    nodes, overview, pools, problems, projects,
 };
 use crate::{
     answer::Refusal,
+    auth::User,
     console::{
         actions,
         data::Shared,
         request::{PageRequest, Values},
-        sessions::User,
-        ui::Page,
+        rights::Roles,
+        ui::{Page, Tab},
     },
     rapi::{query, segments},
 };
@@ -42,50 +44,62 @@ impl Pages {
         PageRequest::new(&self.master, &self.shared, user, values).await
     }
 
-    pub(crate) async fn render_url(&self, user: &User, url: &str) -> Result<Page, Refusal> {
+    /// Renders a page, and returns the roles that the user had for it.
+    pub(crate) async fn render_url(&self, user: &User, url: &str) -> Result<(Roles, Page), Refusal> {
         let (path, values) = url.split_once('?').unwrap_or((url, ""));
         let path = segments(path)?;
         let path: Vec<&str> = path.iter().skip(1).map(String::as_str).collect();
-        self.render(&self.request(user, query(values)?).await?, &path).await
+        let visit = self.request(user, query(values)?).await?;
+        Ok((visit.roles().clone(), self.render(&visit, &path).await?))
     }
 
     /// Renders the page at a path below `/console`.
     pub(crate) async fn render(&self, visit: &PageRequest, path: &[&str]) -> Result<Page, Refusal> {
+        let tab =
+            if path == ["problems"] { Some(Tab::NODES) } else { path.first().copied().and_then(Tab::named) };
+        if tab.is_some_and(|tab| !tab.is_open_to(visit.roles())) {
+            return Err(Refusal::forbidden("your roles do not allow this page"));
+        }
         let busy = |_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many page requests; try again");
         let _turn = timeout(TURN_LIMIT, self.turns.acquire()).await.map_err(busy)?;
-        // Boxed, or every connection's task would have the size of the largest page's state.
-        Box::pin(route(visit, path)).await
+        route(visit, path).await
     }
 }
 
-async fn route(visit: &PageRequest, path: &[&str]) -> Result<Page, Refusal> {
+/// Selects a page. Were it `async`, the states of all pages would be on the stack while one renders, unless optimized.
+fn route<'a>(visit: &'a PageRequest, path: &'a [&'a str]) -> BoxFuture<'a, Result<Page, Refusal>> {
     match *path {
-        [] => overview::page(visit).await,
-        ["problems"] => problems::page(visit).await,
-        ["instances"] => instances::list(visit).await,
-        ["instances", name] => instance::page(visit, name).await,
-        ["nodes"] => nodes::list(visit).await,
-        ["nodes", name] => nodes::page(visit, name).await,
-        ["networks"] => networks::list(visit).await,
-        ["networks", name] => networks::page(visit, name).await,
-        ["pools"] => Ok(pools::list(visit).await),
-        ["pools", name] => Ok(pools::page(visit, name).await),
-        ["images"] => images::page(visit).await,
-        ["backups"] => backups::list(visit).await,
-        ["backups", instance] => backups::page(visit, instance).await,
-        ["balance"] => balance::page(visit).await,
-        ["maintenance"] => maintenance::page(visit).await,
-        ["jobs"] => jobs::list(visit).await,
-        ["jobs", id] => job::page(visit, id).await,
-        ["jobs", id, "cancel"] => job::cancel_page(visit, id).await,
-        ["batch"] => jobs::batch(visit).await,
-        ["deferred"] => jobs::deferred(visit).await,
-        ["hooks"] => Ok(hooks::page(visit).await),
-        ["hooks", "runs"] => Ok(hooks::runs(visit).await),
+        [] if visit.roles().is_confined() => overview::of_projects(visit).boxed(),
+        [] => async { overview::page(&visit.on_cluster()).await }.boxed(),
+        ["problems"] => async { problems::page(&visit.on_cluster()).await }.boxed(),
+        ["projects"] => projects::list(visit).boxed(),
+        ["projects", name] => projects::page(visit, name).boxed(),
+        ["access"] => access::page(visit).boxed(),
+        ["audit"] => audit::page(visit).boxed(),
+        ["instances"] => instances::list(visit).boxed(),
+        ["instances", name] => instance::page(visit, name).boxed(),
+        ["nodes"] => nodes::list(visit).boxed(),
+        ["nodes", name] => nodes::page(visit, name).boxed(),
+        ["networks"] => networks::list(visit).boxed(),
+        ["networks", name] => networks::page(visit, name).boxed(),
+        ["pools"] => pools::list(visit).map(Ok).boxed(),
+        ["pools", name] => pools::page(visit, name).map(Ok).boxed(),
+        ["images"] => images::page(visit).boxed(),
+        ["backups"] => backups::list(visit).boxed(),
+        ["backups", instance] => backups::page(visit, instance).boxed(),
+        ["balance"] => async { balance::page(&visit.on_cluster()).await }.boxed(),
+        ["maintenance"] => maintenance::page(visit).boxed(),
+        ["jobs"] => jobs::list(visit).boxed(),
+        ["jobs", id] => job::page(visit, id).boxed(),
+        ["jobs", id, "cancel"] => job::cancel_page(visit, id).boxed(),
+        ["batch"] => jobs::batch(visit).boxed(),
+        ["deferred"] => jobs::deferred(visit).boxed(),
+        ["hooks"] => hooks::page(visit).map(Ok).boxed(),
+        ["hooks", "runs"] => hooks::runs(visit).map(Ok).boxed(),
         ["hooks", "explain"] => {
             let (kind, name) = visit.value("do").split_once('/').unwrap_or_default();
-            actions::page(visit, &[kind, visit.value("of"), name]).await
+            async move { actions::page(visit, &[kind, visit.value("of"), name]).await }.boxed()
         }
-        _ => actions::page(visit, path).await,
+        _ => actions::page(visit, path).boxed(),
     }
 }

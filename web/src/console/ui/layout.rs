@@ -1,14 +1,17 @@
 //! The frame that all pages share.
 
 use http::{Response, StatusCode, header};
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Markup, PreEscaped, html};
 use muster_client::words::text::{visible_line, without_layout_controls};
+use muster_proto::transport::Role;
 
+use super::widgets::without_links;
 use crate::{
     answer::{Body, whole},
     console::{
         assets,
         request::{PageRequest, encoded},
+        rights::Roles,
     },
 };
 
@@ -32,9 +35,27 @@ impl Tab {
     pub(crate) const JOBS: Tab = Tab { title: "Jobs", path: "/console/jobs" };
     pub(crate) const DEFERRED: Tab = Tab { title: "Deferred", path: "/console/deferred" };
     pub(crate) const HOOKS: Tab = Tab { title: "Hooks", path: "/console/hooks" };
+    pub(crate) const PROJECTS: Tab = Tab { title: "Projects", path: "/console/projects" };
+    pub(crate) const ACCESS: Tab = Tab { title: "Access", path: "/console/access" };
+    pub(crate) const AUDIT: Tab = Tab { title: "Audit", path: "/console/audit" };
+
+    /// Finds the tab at `/console/NAME`.
+    pub(crate) fn named(name: &str) -> Option<Tab> {
+        NAVIGATION.into_iter().find(|tab| tab.path.strip_prefix("/console/") == Some(name))
+    }
+
+    /// Whether the master answers the queries of its pages for a user.
+    pub(crate) fn is_open_to(self, roles: &Roles) -> bool {
+        match self {
+            Tab::OVERVIEW => true,
+            Tab::AUDIT => roles.cluster.is_admin(),
+            Tab::NODES | Tab::BALANCE | Tab::MAINTENANCE | Tab::HOOKS => !roles.is_confined(),
+            _ => roles.highest() != Role::None,
+        }
+    }
 }
 
-const NAVIGATION: [Tab; 12] = [
+const NAVIGATION: [Tab; 15] = [
     Tab::OVERVIEW,
     Tab::INSTANCES,
     Tab::NODES,
@@ -47,6 +68,9 @@ const NAVIGATION: [Tab; 12] = [
     Tab::JOBS,
     Tab::DEFERRED,
     Tab::HOOKS,
+    Tab::PROJECTS,
+    Tab::ACCESS,
+    Tab::AUDIT,
 ];
 
 /// A page's own content.
@@ -78,19 +102,21 @@ pub(crate) fn document(visit: &PageRequest, page: &Page, address: &str) -> Respo
     let content = html! {
         a .skip href="#main" { "Skip to content" }
         header {
-            a .brand href="/console" { "Muster · " (visit.data.cluster.name) }
+            a .brand href="/console" { "Muster" @if !visit.data.cluster.name.is_empty() { " · " (visit.data.cluster.name) } }
             form .person method="post" action="/console/logout" {
-                span { (visible_line(&visit.user.name)) span .role { " (" (visit.user.role) ")" } }
+                span { (visible_line(&visit.data.rights.name)) span .role { " (" (visit.roles().summary()) ")" } }
                 button .quiet { "Log out" }
             }
             nav aria-label="Main" {
-                @for tab in NAVIGATION { a href=(tab.path) aria-current=[(tab == page.tab).then_some("page")] { (tab.title) } }
+                @for tab in NAVIGATION.into_iter().filter(|tab| tab.is_open_to(visit.roles())) {
+                    a href=(tab.path) aria-current=[(tab == page.tab).then_some("page")] { (tab.title) }
+                }
             }
         }
         p #trouble role="status" hidden {}
         main #main data-live=[live] {
             @for (id, part) in &page.parts {
-                div id=(id) { (part) }
+                div id=(id) { (PreEscaped(markup_for(visit.roles(), part))) }
             }
         }
     };
@@ -103,8 +129,13 @@ pub(crate) fn plain(status: StatusCode, title: &str, content: &Markup) -> Respon
 }
 
 /// Renders markup for the browser. HTML escaping leaves direction overrides alone, and they can make a text read as another.
-pub(crate) fn markup_text(markup: &Markup) -> String {
+fn markup_text(markup: &Markup) -> String {
     without_layout_controls(&markup.0)
+}
+
+/// Renders a part of a page for a user. One who cannot open the pages of nodes gets their names without links.
+pub(crate) fn markup_for(roles: &Roles, part: &Markup) -> String {
+    if Tab::NODES.is_open_to(roles) { markup_text(part) } else { markup_text(&without_links("nodes", part)) }
 }
 
 fn html_response(status: StatusCode, title: &str, content: &Markup) -> Response<Body> {

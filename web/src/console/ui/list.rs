@@ -13,7 +13,7 @@ const ROWS_MAX: usize = 100;
 /// A column: its title, its content, and its sort key.
 pub(crate) struct Column<T> {
     /// Its name in URLs.
-    name: &'static str,
+    pub(crate) name: &'static str,
     title: &'static str,
     cell: fn(&T) -> Markup,
     order: fn(&T) -> Order,

@@ -7,7 +7,7 @@ pub(crate) mod status;
 mod widgets;
 
 pub(crate) use self::{
-    layout::{Page, Tab, document, markup_text, plain, redirect},
+    layout::{Page, Tab, document, markup_for, plain, redirect},
     list::{Column, List, Order},
     widgets::{
         Severity, badge, capitalized, error, facts, link, links, loaded, message, moment, name, section,

@@ -1,6 +1,6 @@
 //! Small components that several pages use.
 
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
 use muster_client::words::text::{rfc3339, size, visible, visible_line};
 
 use crate::console::{
@@ -108,6 +108,18 @@ pub(crate) fn link(kind: &str, name: &str) -> Markup {
     html! { a .name href={ "/console/" (kind) "/" (encoded(name)) } { (name) } }
 }
 
+/// Turns each [`link`] to a kind of object into its name. Text cannot imitate one, because it is escaped.
+pub(super) fn without_links(kind: &str, markup: &Markup) -> Markup {
+    let start = format!(r#"<a class="name" href="/console/{kind}/"#);
+    let mut pieces = markup.0.split(&start);
+    html! {
+        (PreEscaped(pieces.next().unwrap_or_default()))
+        @for (name, rest) in pieces.filter_map(|piece| piece.split_once('>')?.1.split_once("</a>")) {
+            span .name { (PreEscaped(name)) } (PreEscaped(rest))
+        }
+    }
+}
+
 /// Renders a short text that a table keeps on one line, unless it is very long.
 pub(crate) fn name(value: impl AsRef<str>) -> Markup {
     html! { @if let Some(value) = text(value) { span .name { (value) } } }
@@ -179,6 +191,15 @@ pub(crate) fn loaded<T>(cached: &Cached<T>, waiting: &str, render: impl FnOnce(&
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn links_of_one_kind_become_names() {
+        let linked = html! { "on " (link("nodes", "a>b")) ", " (link("jobs", "1")) };
+        assert_eq!(
+            without_links("nodes", &linked).0,
+            html! { "on " (name("a>b")) ", " (link("jobs", "1")) }.0
+        );
+    }
 
     #[test]
     fn a_long_message_is_collapsed_and_complete() {

@@ -50,6 +50,7 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
         disks: settings::take_changes(params, "disks", settings::disk)?,
         nics: settings::take_changes(params, "nics", |nic| settings::nic(nic, &cluster))?,
         os: params.text("os_name")?.filter(|os| *os != present.os),
+        project: params.text("project")?.filter(|project| *project != present.project),
         hv_params: settings::take::<HvParams>(params, "hvparams")?,
         be_params: settings::take::<BeParams>(params, "beparams")?,
         os_params: settings::take::<OsParams>(params, "osparams")?,

@@ -29,7 +29,8 @@ pub(super) async fn add(ask: &ApiRequest, params: &mut Params) -> Result<Operati
         }
     }
     let placement = placement::take(params)?.map(|options| v1::PlacementOptions { group, ..options });
-    if wanted.primary.is_empty() {
+    // A confined caller can neither name nor list nodes.
+    if wanted.primary.is_empty() && !cluster.caller_confined {
         if placement.is_none() {
             return Err(Refusal::bad("pnode is missing: specify a node, or an iallocator to choose one"));
         }

@@ -1,0 +1,225 @@
+//! The actions on users, grants and API tokens.
+
+use muster_core::ops::{self, Operation as _};
+use muster_proto::v1::{self, operation::Operation};
+
+use super::{
+    action::{Action, Scope},
+    forms::{Field, Kind, Suggest, optional, required, row},
+    secrets::{PASSWORD, PASSWORD_HASH, REPEATED, TOKEN_DIGEST},
+};
+use crate::{answer::Refusal, console::ui::Tab};
+
+pub(crate) const ALL: &[&Action] = &[
+    &ADD_USER,
+    &EDIT_USER,
+    &SET_PASSWORD,
+    &REMOVE_USER,
+    &ADD_GRANT,
+    &REMOVE_GRANT,
+    &ADD_TOKEN,
+    &REMOVE_TOKEN,
+];
+
+const DAY_MS: u64 = 24 * 3600 * 1000;
+const USER: Field = required("user", "User", "", Kind::Fixed);
+const GROUPS_HINT: &str = "Separated by spaces";
+
+pub(crate) const ADD_USER: Action = Action {
+    scope: Scope::Cluster(Tab::ACCESS),
+    name: "new-user",
+    title: "Add user",
+    about: "A user has no role until you add a grant. One without a password can only use tokens.",
+    is_harsh: false,
+    row: &ops::UserAdd::ROW,
+    fields: &[
+        required("name", "Name", "", Kind::Text),
+        row(&[PASSWORD, REPEATED]),
+        optional("groups", "Groups", GROUPS_HINT, Kind::Text),
+    ],
+    operation: |_, form| {
+        Ok(Operation::UserAdd(v1::UserAdd {
+            name: form.value("name").to_owned(),
+            password_hash: form.text(PASSWORD_HASH),
+            groups: form.words("groups"),
+        }))
+    },
+};
+
+pub(crate) const EDIT_USER: Action = Action {
+    scope: Scope::Cluster(Tab::ACCESS),
+    name: "edit-user",
+    title: "Edit user",
+    about: "A disabled user can neither log in nor use tokens.",
+    is_harsh: false,
+    row: &ops::UserModify::ROW,
+    fields: &[
+        USER,
+        row(&[
+            optional("add_groups", "Groups to join", GROUPS_HINT, Kind::Text),
+            optional("remove_groups", "Groups to leave", GROUPS_HINT, Kind::Text),
+        ]),
+        optional(
+            "status",
+            "Status",
+            "",
+            Kind::Choice(&[("", "unchanged"), ("enabled", "enabled"), ("disabled", "disabled")]),
+        ),
+    ],
+    operation: |_, form| {
+        Ok(Operation::UserModify(v1::UserModify {
+            name: form.value("user").to_owned(),
+            password_hash: None,
+            add_groups: form.words("add_groups"),
+            remove_groups: form.words("remove_groups"),
+            disabled: form.text("status").map(|status| status != "enabled"),
+        }))
+    },
+};
+
+pub(crate) const SET_PASSWORD: Action = Action {
+    scope: Scope::Cluster(Tab::ACCESS),
+    name: "set-password",
+    title: "Set password",
+    about: "Ends all sessions of the user. Tokens stay valid.",
+    is_harsh: false,
+    row: &ops::UserModify::ROW,
+    fields: &[USER, row(&[Field { is_required: true, ..PASSWORD }, Field { is_required: true, ..REPEATED }])],
+    operation: |_, form| {
+        Ok(Operation::UserModify(v1::UserModify {
+            name: form.value("user").to_owned(),
+            password_hash: form.text(PASSWORD_HASH),
+            ..Default::default()
+        }))
+    },
+};
+
+pub(crate) const REMOVE_USER: Action = Action {
+    scope: Scope::Cluster(Tab::ACCESS),
+    name: "remove-user",
+    title: "Remove user",
+    about: "Also removes the user's tokens and grants, and ends open sessions and consoles.",
+    is_harsh: true,
+    row: &ops::UserRemove::ROW,
+    fields: &[USER],
+    operation: |_, form| Ok(Operation::UserRemove(v1::UserRemove { name: form.value("user").to_owned() })),
+};
+
+pub(crate) const ADD_GRANT: Action = Action {
+    scope: Scope::Cluster(Tab::ACCESS),
+    name: "new-grant",
+    title: "Add grant",
+    about: "Gives a user or a group a role, in place of the one that it has there.",
+    is_harsh: false,
+    row: &ops::GrantAdd::ROW,
+    fields: &[
+        row(&[
+            optional("type", "For", "", Kind::Choice(&[("user", "a user"), ("group", "a group")])),
+            required("subject", "Name", "Such as alice, or oidc:developers for single sign-on", Kind::Text),
+        ]),
+        row(&[
+            optional(
+                "role",
+                "Role",
+                "",
+                Kind::Choice(&[("reader", "reader"), ("operator", "operator"), ("admin", "admin")]),
+            ),
+            optional(
+                "project",
+                "Project",
+                "Leave empty for the whole cluster",
+                Kind::Name(Suggest::Projects),
+            ),
+        ]),
+    ],
+    operation: |_, form| {
+        Ok(Operation::GrantAdd(v1::GrantAdd {
+            subject: form.value("subject").to_owned(),
+            is_group: form.value("type") == "group",
+            project: form.text("project"),
+            role: form.value("role").to_owned(),
+        }))
+    },
+};
+
+pub(crate) const REMOVE_GRANT: Action = Action {
+    scope: Scope::Cluster(Tab::ACCESS),
+    name: "remove-grant",
+    title: "Remove grant",
+    about: "Takes effect at once, also for open sessions and consoles.",
+    is_harsh: true,
+    row: &ops::GrantRemove::ROW,
+    fields: &[
+        optional("type", "For", "", Kind::Fixed),
+        required("subject", "Name", "", Kind::Fixed),
+        optional("project", "Project", "", Kind::Fixed),
+    ],
+    operation: |_, form| {
+        Ok(Operation::GrantRemove(v1::GrantRemove {
+            subject: form.value("subject").to_owned(),
+            is_group: form.value("type") == "group",
+            project: form.text("project"),
+        }))
+    },
+};
+
+pub(crate) const ADD_TOKEN: Action = Action {
+    scope: Scope::Cluster(Tab::ACCESS),
+    name: "new-token",
+    title: "Add token",
+    about: "A token lets a program act for its user, with at most that user's roles.",
+    is_harsh: false,
+    row: &ops::TokenAdd::ROW,
+    fields: &[
+        USER,
+        row(&[
+            required("name", "Name", "", Kind::Text),
+            optional("days", "Lifetime in days", "By default 90", Kind::Text),
+        ]),
+        row(&[
+            optional(
+                "role",
+                "Highest role",
+                "",
+                Kind::Choice(&[("", "that of the user"), ("reader", "reader"), ("operator", "operator")]),
+            ),
+            optional(
+                "project",
+                "Project",
+                "Leave empty for all of the user's",
+                Kind::Name(Suggest::Projects),
+            ),
+        ]),
+    ],
+    operation: |_, form| {
+        let days: Option<u32> = form.number("days")?;
+        // In the request, zero would select the default.
+        if days == Some(0) {
+            return Err(Refusal::bad("the lifetime must be at least one day"));
+        }
+        Ok(Operation::TokenAdd(v1::TokenAdd {
+            user: form.value("user").to_owned(),
+            name: form.value("name").to_owned(),
+            secret_sha256: form.value(TOKEN_DIGEST).to_owned(),
+            lifetime_ms: days.map_or(0, u64::from) * DAY_MS,
+            role: form.text("role"),
+            project: form.text("project"),
+        }))
+    },
+};
+
+pub(crate) const REMOVE_TOKEN: Action = Action {
+    scope: Scope::Cluster(Tab::ACCESS),
+    name: "remove-token",
+    title: "Revoke token",
+    about: "Programs that use the token lose their access at once.",
+    is_harsh: true,
+    row: &ops::TokenRemove::ROW,
+    fields: &[USER, required("name", "Token", "", Kind::Fixed)],
+    operation: |_, form| {
+        Ok(Operation::TokenRemove(v1::TokenRemove {
+            user: form.value("user").to_owned(),
+            name: form.value("name").to_owned(),
+        }))
+    },
+};
