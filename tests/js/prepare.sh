@@ -1,5 +1,6 @@
 #!/bin/sh
-# Fetches the checkers of JavaScript into tests/.cache/js, and unpacks Debian's noVNC and xterm.js into tests/.cache/viewers.
+# Fetches the checkers of JavaScript and an OpenID Connect provider into tests/.cache/js, and unpacks Debian's noVNC and
+# xterm.js into tests/.cache/viewers.
 # Installing those two would pull in websockify and NumPy.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
@@ -7,7 +8,7 @@ mkdir -p "$here/../.cache/js"
 cd "$here/../.cache"
 
 if ! cmp -s "$here/package.json" js/installed.json; then
-    echo "Fetching ESLint and TypeScript ..."
+    echo "Fetching ESLint, TypeScript and oidc-provider ..."
     cp "$here/package.json" js/
     npm install --prefix js --cache js/cache --include=dev --ignore-scripts --no-audit --no-fund --no-package-lock --loglevel=error >/dev/null
     cp js/package.json js/installed.json

@@ -28,7 +28,7 @@ const ARGUMENTS: [&str; 8] = [
 ];
 
 /// A window; the browser ends with its value.
-pub(super) struct Browser {
+pub(crate) struct Browser {
     driver: Child,
     port: u16,
     session: String,
@@ -67,7 +67,7 @@ fn start_driver() -> Option<(Child, u16)> {
 
 impl Browser {
     /// Opens an address; `None` where there is no browser.
-    pub(super) fn open(address: &str) -> Option<Self> {
+    pub(crate) fn open(address: &str) -> Option<Self> {
         let Some((driver, port)) = start_driver() else {
             not_run(
                 "the console in a browser: there is no chromedriver (on Debian: apt install chromium-driver)",
@@ -120,27 +120,27 @@ impl Browser {
         if status.starts_with("HTTP/1.1 200") { Ok(value) } else { Err(value["message"].to_string()) }
     }
 
-    pub(super) fn go(&self, address: &str) {
+    pub(crate) fn go(&self, address: &str) {
         self.ask("POST", "/url", &json!({ "url": address }));
     }
 
-    pub(super) fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         self.ask("GET", "/url", &Value::Null).as_str().unwrap().to_owned()
     }
 
     /// Runs a script in the page, for what it returns.
-    pub(super) fn run(&self, script: &str) -> Value {
+    pub(crate) fn run(&self, script: &str) -> Value {
         self.ask("POST", "/execute/sync", &json!({ "script": script, "args": [] }))
     }
 
     /// Runs none of the pages' own scripts from now on.
-    pub(super) fn ignore_scripts(&self) {
+    pub(crate) fn ignore_scripts(&self) {
         let command = json!({ "cmd": "Emulation.setScriptExecutionDisabled", "params": { "value": true } });
         self.ask("POST", "/goog/cdp/execute", &command);
     }
 
     /// What the page shows, as a person reads it.
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         self.run("return document.body.innerText").as_str().unwrap_or_default().to_owned()
     }
 
@@ -161,7 +161,7 @@ impl Browser {
 
     /// Waits until the page shows all of these.
     #[track_caller]
-    pub(super) fn see(&self, texts: &[&str]) {
+    pub(crate) fn see(&self, texts: &[&str]) {
         self.retry(|| {
             let shown = self.text();
             let missing: Vec<_> = texts.iter().filter(|text| !shown.contains(**text)).collect();
@@ -181,7 +181,7 @@ impl Browser {
 
     /// Enters a text in the field of this name, in the place of what is there.
     #[track_caller]
-    pub(super) fn enter(&self, field: &str, text: &str) {
+    pub(crate) fn enter(&self, field: &str, text: &str) {
         let field = format!("//*[@name='{field}']");
         self.run(&format!("const e = document.evaluate(\"{field}\", document, null, 9).singleNodeValue; if (e?.tagName === 'INPUT') e.value = ''"));
         self.type_into(&field, text);
@@ -189,24 +189,24 @@ impl Browser {
 
     /// Presses the button, or follows the link, that shows exactly this.
     #[track_caller]
-    pub(super) fn press(&self, title: &str) {
+    pub(crate) fn press(&self, title: &str) {
         let button = format!("//*[self::a or self::button][normalize-space()='{title}']");
         self.click(&button);
     }
 
     #[track_caller]
-    pub(super) fn click(&self, xpath: &str) {
+    pub(crate) fn click(&self, xpath: &str) {
         self.with(xpath, "click", &json!({}));
     }
 
     #[track_caller]
-    pub(super) fn type_into(&self, xpath: &str, text: &str) {
+    pub(crate) fn type_into(&self, xpath: &str, text: &str) {
         self.with(xpath, "value", &json!({ "text": text }));
     }
 
     /// Waits until a script returns true.
     #[track_caller]
-    pub(super) fn until(&self, script: &str) {
+    pub(crate) fn until(&self, script: &str) {
         self.retry(|| {
             let value = self.try_ask("POST", "/execute/sync", &json!({ "script": script, "args": [] }))?;
             if value == true { Ok(()) } else { Err(format!("{script} returns {value}")) }
@@ -215,7 +215,7 @@ impl Browser {
 
     /// Fills in the form of an action, submits it, and waits for the success of its job.
     #[track_caller]
-    pub(super) fn confirm(&self, values: &[(&str, &str)]) {
+    pub(crate) fn confirm(&self, values: &[(&str, &str)]) {
         self.until("return !!document.querySelector('form[data-check]')");
         values.iter().for_each(|(field, text)| self.enter(field, text));
         // By key: the preview may move the button at any time.
@@ -223,7 +223,7 @@ impl Browser {
         self.until("return document.querySelector('#state .badge').innerText == 'success'");
     }
 
-    pub(super) fn resize(&self, width: u32) {
+    pub(crate) fn resize(&self, width: u32) {
         let params = json!({ "width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false });
         self.ask(
             "POST",
@@ -233,17 +233,17 @@ impl Browser {
     }
 
     /// Opens a path below `/console` on the current server.
-    pub(super) fn visit(&self, path: &str) {
+    pub(crate) fn visit(&self, path: &str) {
         self.go(&format!("{}/console/{path}", self.address().split("/console").next().unwrap()));
     }
 
     /// Opens the overview as a user; `None` where there is no browser.
-    pub(super) fn logged_in(web: &super::Web, user: &str) -> Option<Self> {
+    pub(crate) fn logged_in(web: &super::Web, user: &str) -> Option<Self> {
         Self::open(&format!("https://{}/console", web.address)).inspect(|browser| browser.log_in(user))
     }
 
     #[track_caller]
-    pub(super) fn log_in(&self, name: &str) {
+    pub(crate) fn log_in(&self, name: &str) {
         self.enter("name", name);
         self.enter("password", name);
         self.press("Log in");

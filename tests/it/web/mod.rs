@@ -2,7 +2,7 @@
 //!
 //! `deploy/test.sh` unpacks Debian's packages of Ganeti's tests and tools, and of Prometheus, into `tests/.cache/ganeti`.
 
-mod browser;
+pub(crate) mod browser;
 mod changes;
 mod console;
 mod crawl;
@@ -17,7 +17,7 @@ mod reload;
 mod requests;
 mod site_files;
 mod users;
-mod viewers;
+pub(crate) mod viewers;
 mod windows;
 
 use std::fs;
@@ -35,7 +35,9 @@ use crate::tools::not_run;
 /// Ends with its value.
 pub(crate) struct Web {
     process: Child,
-    address: String,
+    pub(crate) address: String,
+    /// Holds its certificate and its users file.
+    pub(crate) directory: PathBuf,
 }
 
 impl Drop for Web {
@@ -51,7 +53,7 @@ pub(crate) fn serve(cluster: &Cluster, more: &str) -> Web {
 }
 
 /// The same, beside others, and with the masters' sockets.
-fn serve_as(cluster: &Cluster, name: &str, sockets: &str, more: &str) -> Web {
+pub(crate) fn serve_as(cluster: &Cluster, name: &str, sockets: &str, more: &str) -> Web {
     let directory = cluster.dir().join(name);
     fs::create_dir_all(&directory).unwrap();
     let (users, log) = (directory.join("users"), directory.join("log"));
@@ -69,7 +71,7 @@ fn serve_as(cluster: &Cluster, name: &str, sockets: &str, more: &str) -> Web {
         address = log.lines().find_map(|line| Some(line.split_once("serving address=")?.1.to_owned()));
         address.is_some()
     });
-    Web { process, address: address.expect("muster-web serves") }
+    Web { process, address: address.expect("muster-web serves"), directory }
 }
 
 /// Sends requests one after the other, or some side by side: method, path, login, body, and perhaps a word to wait for. Gives each

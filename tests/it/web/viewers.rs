@@ -23,7 +23,7 @@ const ECHO: [&[u8]; 7] = [
 ];
 
 /// `MUSTER_TEST_VIEWERS` names a directory with the unpacked packages of another Debian release.
-fn serve_with_viewers(cluster: &Cluster) -> Web {
+pub(crate) fn serve_with_viewers(cluster: &Cluster) -> Web {
     let root =
         std::env::var_os("MUSTER_TEST_VIEWERS").map_or(tests_dir().join(".cache/viewers"), PathBuf::from);
     let [novnc, xterm] = ["novnc", "nodejs/xterm"].map(|it| root.join("usr/share").join(it));
