@@ -11,10 +11,12 @@ mod lookup;
 mod main_pools;
 mod node_mode;
 mod policy;
+mod projects;
 mod roll;
 mod snapshot;
 mod transition;
 mod unconfirmed;
+mod visibility;
 mod volumes;
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};

@@ -67,7 +67,7 @@ impl Record {
 #[serde(from = "Vec<Record>", into = "Vec<Record>")]
 pub struct Access {
     /// Without the default project, unless that was modified.
-    pub(super) projects: SharedMap<Uuid, Project>,
+    pub(crate) projects: SharedMap<Uuid, Project>,
     pub users: SharedMap<UserName, User>,
     /// By the hash of the secret.
     pub tokens: SharedMap<String, Token>,

@@ -9,7 +9,6 @@ mod directory;
 mod project;
 mod quota;
 mod rights;
-mod visibility;
 
 pub use self::{
     caller::{Caller, CallerKind, Subject},

@@ -34,6 +34,7 @@ impl Op {
         for (field, value) in fields.as_object().expect("an operation is a struct") {
             let is_set = !matches!(value, Value::Null | Value::Bool(false));
             if is_set && field != "operation" && !allowed.contains(&field.as_str()) {
+                let field = if ["primary", "secondary"].contains(&field.as_str()) { "a node" } else { field };
                 return Err(forbidden(&format!("setting {field}")));
             }
         }

@@ -31,6 +31,8 @@ pub struct Properties {
     pub post_hooks_decide: bool,
     /// It adds a credential or a grant that releases before 0.3.0 do not enforce.
     pub confines: bool,
+    /// It takes access away, so a drained queue accepts it.
+    pub revokes: bool,
 }
 
 /// How `global-pre.d` applies to an operation. `docs/hooks/writing.md` lists the exceptions.

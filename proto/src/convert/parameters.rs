@@ -45,6 +45,7 @@ pub fn parameters(op: &Op) -> String {
 fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
     // It is the target.
     fields.remove("subject");
+    fields.retain(|name, value| name != "secret_sha256" && (name != "lifetime_ms" || value != 0));
     if let Some(Value::Object(provider)) = fields.get_mut("provider") {
         provider.remove("ca_pem");
     }

@@ -116,6 +116,7 @@ enum Fields<'a> {
         hooks_only: bool,
     },
     Instance {
+        project: &'a str,
         primary_node: &'a NodeName,
         secondary_nodes: Vec<NodeName>,
         admin_state: &'static str,
@@ -210,6 +211,7 @@ fn instance_object<'a>(cluster: &'a Cluster, instance: &'a Instance) -> Object<'
     };
     let be = cluster.be_of(instance);
     let fields = Fields::Instance {
+        project: cluster.project_name(instance.project),
         primary_node: &instance.primary,
         secondary_nodes: instance.secondaries(),
         admin_state: match (instance.offline, instance.up) {

@@ -73,6 +73,10 @@ impl Operation for GrantAdd {
             }
         }
         let mut plan = Plan::new();
+        let mut groups = cluster.access.users.values().flat_map(|user| &user.groups);
+        if self.is_group && *kind == CallerKind::Password && groups.all(|group| group.as_str() != name) {
+            plan.warnings.push(format!("no user of the cluster is in group {name} yet"));
+        }
         if let Some(role) = on_cluster.filter(|_| project.is_some()) {
             plan.warnings.push(format!("{grantee} keeps the role {} on the whole cluster", role.as_str()));
         }

@@ -8,7 +8,9 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::ProjectName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +39,10 @@ impl Operation for GrantRemove {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { revokes: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         common::locks()

@@ -7,7 +7,9 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::{TokenName, UserName},
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +36,10 @@ impl Operation for TokenRemove {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { revokes: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         common::locks()

@@ -8,7 +8,9 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::{GroupName, UserName},
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +41,10 @@ impl Operation for UserModify {
 
     fn redact(&mut self) {
         self.password_hash.iter_mut().for_each(Secret::redact);
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { revokes: self.disabled == Some(true), ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -9,7 +9,9 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::UserName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +37,10 @@ impl Operation for UserRemove {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { revokes: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         common::locks()

@@ -7,7 +7,7 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::ClientName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples, lookup},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +33,10 @@ impl Operation for ClientCertificateRevoke {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { revokes: true, ..Properties::default() }
+    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Client(&self.name))

@@ -104,7 +104,7 @@ impl Operation for ClientCertificateSign {
             role,
             is_gateway: false,
             csr_hex: "3000".to_owned(),
-            project: None,
+            project: Some(examples::label("default")),
         };
         vec![(examples::cluster(), examples::context(), op)]
     }

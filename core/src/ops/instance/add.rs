@@ -294,6 +294,7 @@ fn device_examples() -> [(Cluster, InstanceAdd); 5] {
     let source = Some(ImportSource::new(examples::node_name("node2"), "web1".to_owned()));
     let import = InstanceAdd { disks: examples::devices(&["2:size=16"]), source, ..many.clone() };
     let cloud = InstanceAdd {
+        project: Some(examples::label("default")),
         os: Some(examples::image().name),
         hv: examples::params("firmware=uefi"),
         cloud_init: examples::cloud_init(),

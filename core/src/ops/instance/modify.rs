@@ -254,6 +254,7 @@ fn disk_examples() -> Vec<(Cluster, InstanceModify)> {
     };
     vec![
         (qemu(), cloud),
+        (examples::with_team(), InstanceModify { project: Some(examples::label("blue")), ..new("web1") }),
         (examples::with_pools(qemu()), disks("mail1", &["0:vg=xenvg", "1:pool=ceph"])),
         (examples::with_pools(qemu()), InstanceModify { template: Some(DiskTemplate::Rbd), ..new("web1") }),
         (

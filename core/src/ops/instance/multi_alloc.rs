@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn only_admins_adopt_volumes_in_a_batch() {
         let (_, _, mut batch) = InstanceMultiAlloc::examples().remove(0);
-        assert_eq!(Op::from(batch.clone()).submitter(), Submitter::Operator);
+        assert_eq!(Op::from(batch.clone()).submitter(), InstanceMultiAlloc::ROW.submitter);
         batch.instances[1].disks = examples::devices(&["0:vg=xenvg,adopt=old"]);
         assert_eq!(Op::from(batch).submitter(), Submitter::Admin);
     }

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
-use super::{Access, Project, Record, Rights};
+use super::{Cluster, Export, Instance, Instances};
 use crate::{
+    access::{Access, Project, Record, Rights},
     certificates::ClientRole,
-    model::{Cluster, Export, Instance, Instances},
     names::{InstanceName, ProjectName},
     shared_map::SharedMap,
 };
