@@ -68,6 +68,13 @@ fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
             op.instances.iter().find_map(|it| it.project.as_ref()).map(|_| "project")
         }
         Some(Operation::InstanceAdd(op)) => op.clone_of.as_ref().map(|_| "clone_of"),
+        Some(
+            Operation::ProjectAdd(_)
+            | Operation::UserAdd(_)
+            | Operation::GrantAdd(_)
+            | Operation::TokenAdd(_)
+            | Operation::OidcSet(_),
+        ) => Some("projects and users"),
         Some(Operation::BackupRemove(op)) => op.uuid.as_ref().map(|_| "uuid"),
         Some(
             Operation::ClusterInit(v1::ClusterInit { defaults: Some(defaults), .. })

@@ -8,11 +8,9 @@
 //! | [`nodes`] | clients of the node daemons |
 //! | [`candidate`] | this host as a member of the Raft group, and the standby mode |
 //! | [`leader`] | the subsystems that run only on the elected master |
-//! | [`access`] | authentication, authorization and auditing of every call of a client |
 //! | [`services`] | the gRPC services for clients |
 //! | [`daemon`] | the life cycle of the process |
 
-pub mod access;
 pub mod candidate;
 pub mod daemon;
 pub mod driver;

@@ -29,6 +29,7 @@ pub(crate) enum Sender {
     },
     Certificate {
         client: Uuid,
+        is_admin: bool,
         address: IpAddr,
     },
     Anonymous {
@@ -99,10 +100,12 @@ impl Origin {
                 Sender::Local { caller, is_gateway: details.is_gateway }
             }
             Peer::TlsAnonymous { address } => Sender::Anonymous { address: address.ip().to_canonical() },
-            Peer::Tls { identity, address, .. } => match identity.kind {
-                IdentityKind::Client { client, .. } => {
-                    Sender::Certificate { client, address: address.ip().to_canonical() }
-                }
+            Peer::Tls { identity, address, role, .. } => match identity.kind {
+                IdentityKind::Client { client, .. } => Sender::Certificate {
+                    client,
+                    is_admin: role.is_admin(),
+                    address: address.ip().to_canonical(),
+                },
                 IdentityKind::Master { .. } => return Self::forwarded(headers),
                 IdentityKind::Node { .. } => return Err(Status::permission_denied("a node is not a client")),
             },

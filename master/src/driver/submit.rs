@@ -147,7 +147,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
                 return Err(SubmitRefusal::ProjectFull(project.name.to_string()));
             }
         }
-        if self.queue.drained {
+        if self.queue.drained && !request.op.properties().revokes {
             return Err(SubmitRefusal::Drained);
         }
         let depends = self.open_dependencies(&request.depends)?;

@@ -89,11 +89,15 @@ impl Sessions {
         self.commit(handle, vec![key(hash)], None).await
     }
 
-    /// Ends all sessions of a user, and returns their number.
+    /// Ends all sessions of a user, and returns how many were valid.
     pub(crate) async fn end_all(&self, handle: &ClusterHandle, subject: &Subject) -> Result<usize, Status> {
         let _turn = self.writing.lock().await;
         let ended = self.keys(|it| it.subject == *subject);
-        let count = ended.len();
+        let cluster = handle.cluster()?;
+        let count = ended
+            .iter()
+            .filter_map(|key| self.caller(&cluster.access, key.strip_prefix(keys::SESSION)?))
+            .count();
         self.commit(handle, ended, None).await.map(|()| count)
     }
 

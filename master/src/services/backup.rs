@@ -86,7 +86,7 @@ impl BackupService for Backups {
         let cluster = self.handle.cluster()?;
         let caller = Peer::of(&request)?;
         let is_itself =
-            crate::access::Call::of(&request)?.who.caller.kind == muster_core::access::CallerKind::Local;
+            super::access::Call::of(&request)?.who.caller.kind == muster_core::access::CallerKind::Local;
         if !is_itself || !matches!(caller, Peer::Unix { .. }) {
             return Err(Status::failed_precondition(format!(
                 "the cluster's keys can be exported only on the master's host: run this on {}, as root",

@@ -17,9 +17,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::query::nodes_named;
+use super::{access::Call, query::nodes_named};
 use crate::{
-    access::Call,
     leader::cluster_handle::ClusterHandle,
     nodes::{NodeClient, SentFile},
 };

@@ -15,9 +15,11 @@ use tokio::{
 use tonic::{Code, Status, Streaming};
 
 use self::read_ahead::read_ahead;
-use super::query::{instances_named, nodes_named};
-use crate::{
+use super::{
     access::{Call, denied},
+    query::{instances_named, nodes_named},
+};
+use crate::{
     leader::cluster_handle::ClusterHandle,
     nodes::{CallError, NodeClient},
 };
@@ -102,7 +104,7 @@ async fn allowed(
         .who
         .require(Need::Project(instance.project, Operator), &format!("the {kind} of {}", instance.name));
     let caller = muster_core::access::Caller { role: Some(role.map_err(denied)?), ..call.who.caller.clone() };
-    crate::access::console_hooks::ask(handle, &*handle.cluster()?, instance, &caller, kind).await?;
+    super::access::console_hooks::ask(handle, &*handle.cluster()?, instance, &caller, kind).await?;
     Ok(instance.clone())
 }
 

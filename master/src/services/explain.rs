@@ -27,11 +27,11 @@ use muster_proto::{
 };
 use tonic::Status;
 
-use super::query::node_hooks;
-use crate::{
+use super::{
     access::{Call, authenticate::suppose, denied},
-    leader::{admission::repair, cluster_handle::ClusterHandle, master::Master},
+    query::node_hooks,
 };
+use crate::leader::{admission::repair, cluster_handle::ClusterHandle, master::Master};
 
 /// Stands for what only the job knows, when it is done.
 const AFTER_PLACEHOLDER: &str = "<known after the operation>";
@@ -52,11 +52,13 @@ pub(super) async fn explain(
     let submission = v1::SubmitRequest { operation, reason, dry_run, ..v1::SubmitRequest::default() };
     let Submit { mut op, reason, dry_run, .. } = submit(submission, &local)?;
     let committed = handle.view.cluster();
-    let Authorized { caller, confined_to } =
+    let Authorized { mut caller, confined_to } =
         submitter(call, request.as_caller, committed.as_deref(), &mut op)?;
     if new_master.is_some() && !matches!(op, Op::MasterFailover(_)) {
         return Err(Status::invalid_argument("only a master failover has a new master"));
     }
+    // The command would run there.
+    caller.address = new_master.map_or(caller.address, Into::into);
     let row = op.row();
     let mut answer = v1::ExplainResponse {
         op_id: row.op_id.to_owned(),

@@ -19,9 +19,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
-use super::{command::PLACES, history, hook_cases, query::nodes_named, rehearse};
+use super::{access::Call, command::PLACES, history, hook_cases, query::nodes_named, rehearse};
 use crate::{
-    access::Call,
     leader::cluster_handle::ClusterHandle,
     nodes::{CallError, NodeClient, RunHooks},
 };

@@ -12,11 +12,8 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{permits::in_turn, query::nodes_named};
-use crate::{
-    access::Call,
-    leader::hookset::{Changes, HookSets, SyncFailure, SyncRequest, diff, sync},
-};
+use super::{access::Call, permits::in_turn, query::nodes_named};
+use crate::leader::hookset::{Changes, HookSets, SyncFailure, SyncRequest, diff, sync};
 
 /// The caller hears of a sync at least this often.
 const GOING_INTERVAL: Duration = Duration::from_secs(5);

@@ -16,9 +16,11 @@ use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::job_access::{check_control, check_visible, concealed, concealed_event, listed, unknown};
-use crate::{
+use super::{
     access::{Call, denied},
+    job_access::{check_control, check_visible, concealed, concealed_event, listed, unknown},
+};
+use crate::{
     driver::{ArchiveWhich, Command, QueueChange, QueueFacts, Waiting, view::JobView},
     leader::cluster_handle::ClusterHandle,
 };

@@ -6,11 +6,8 @@ use muster_core::{access::Need, certificates::ClientRole::Operator, engine::JobB
 use muster_proto::v1::{self, job_event::Event};
 use tonic::Status;
 
-use crate::{
-    access::{Call, denied},
-    driver::view::View,
-    leader::cluster_handle::ClusterHandle,
-};
+use super::access::{Call, denied};
+use crate::{driver::view::View, leader::cluster_handle::ClusterHandle};
 
 pub(super) fn unknown(id: u64) -> Status {
     Status::not_found(format!("there is no job {id}"))

@@ -7,8 +7,8 @@ use muster_proto::{
 };
 use tonic::{Request, Response, Status};
 
+use super::access::Call;
 use crate::{
-    access::Call,
     driver::{Command, FilterChange, FilterRefusal},
     leader::cluster_handle::ClusterHandle,
 };

@@ -9,9 +9,11 @@ use tokio::{sync::Semaphore, task::spawn_blocking};
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
-use super::permits::in_turn;
-use crate::{
+use super::{
     access::{Call, oidc},
+    permits::in_turn,
+};
+use crate::{
     candidate::origin::GROUPS_MAX,
     leader::{sessions::LIFETIME_MS, state::LeaderState},
 };

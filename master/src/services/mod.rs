@@ -4,7 +4,8 @@
 //! | modules | contents |
 //! |---|---|
 //! | `operation` | job submission |
-//! | `access`, `login`, `audit` | projects, users and grants, sessions, and the search of the audit trail |
+//! | `access` | authentication, authorization and auditing of every call |
+//! | `directory`, `login`, `audit` | projects, users and grants, sessions, and the search of the audit trail |
 //! | `job_access`, `reduced` | what a confined caller gets of jobs and queries |
 //! | `job`, `job_filters` | watching, canceling and archiving jobs, and the queue |
 //! | `query`, `summary`, `groups`, `oses`, `schedules`, `watch` | lists, details and change notifications |
@@ -22,6 +23,7 @@ mod audit;
 mod backup;
 mod command;
 mod console;
+mod directory;
 mod explain;
 mod groups;
 mod history;
@@ -71,7 +73,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         backup::Backups { handle: handle.clone(), keys: term.authority.clone(), store: store.clone() };
     let queries = query::Queries { term: term.clone(), master: master.clone() };
     let data_dir = master.config.data_dir();
-    let access = access::AccessGrpc { term: term.clone(), store: store.clone() };
+    let access = directory::AccessGrpc { term: term.clone(), store: store.clone() };
     let hook_runs = hook_runs::HookRuns { handle: handle.clone(), store, data_dir };
     let watcher = watcher::WatcherGrpc {
         handle: handle.clone(),
@@ -95,5 +97,5 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(enrol::token_server(&term.enrolment))
         .add_service(AccessServiceServer::new(access))
         .add_service(LoginServiceServer::new(login::Logins(term.clone())));
-    crate::access::guarded(term.clone(), routes)
+    access::guarded(term.clone(), routes)
 }

@@ -15,8 +15,8 @@ use muster_proto::{
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
+use super::access::{Call, denied};
 use crate::{
-    access::{Call, denied},
     driver::{self, SubmitRefusal, view::View},
     leader::{admission, master::Master, state::LeaderState},
     store::encode,

@@ -17,8 +17,8 @@ use tokio::{sync::Semaphore, task::spawn_blocking};
 use tonic::{Request, Response, Status};
 
 use self::scripts::Scripts;
-use super::permits::in_turn;
-use crate::{access::Call, leader::state::LeaderState};
+use super::{access::Call, permits::in_turn};
+use crate::leader::state::LeaderState;
 
 /// One search at a time, so that readers cannot take more than one core from the master.
 static SEARCHES: Semaphore = Semaphore::const_new(1);

@@ -22,9 +22,8 @@ use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
 pub(super) use self::{reports::bounded_restart, running::RunningGuests};
-use super::{console, explain, groups, oses, reduced, verify, watch};
+use super::{access::Call, console, explain, groups, oses, reduced, verify, watch};
 use crate::{
-    access::Call,
     candidate::CopyState,
     leader::{
         cluster_handle::ClusterHandle,

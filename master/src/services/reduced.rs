@@ -3,7 +3,7 @@
 use muster_core::{model::Cluster, names::OsName};
 use muster_proto::{convert::group::network_info, v1};
 
-use crate::access::Call;
+use super::access::Call;
 
 /// Keeps what a client needs to create and show instances. A new field is hidden unless it is added here.
 pub(super) fn cluster(whole: v1::ClusterInfo) -> v1::ClusterInfo {

@@ -17,13 +17,11 @@ use muster_proto::{
 use tonic::{Request, Response, Status};
 
 use super::{
+    access::Call,
     job,
     query::{RunningGuests, bounded_restart, disk_space::main_pool, node_without_reports, reports},
 };
-use crate::{
-    access::Call,
-    leader::{mirrors::degraded, state::LeaderState},
-};
+use crate::leader::{mirrors::degraded, state::LeaderState};
 
 pub(super) struct Summaries(pub(super) Arc<LeaderState>);
 

@@ -13,7 +13,8 @@ use tokio::{
 };
 use tonic::Status;
 
-use crate::{access::Call, driver::view::Changed, leader::cluster_handle::ClusterHandle};
+use super::access::Call;
+use crate::{driver::view::Changed, leader::cluster_handle::ClusterHandle};
 
 /// Between two messages: what changes meanwhile is told in one.
 const PAUSE: Duration = Duration::from_millis(200);

@@ -12,7 +12,8 @@ use muster_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use crate::{access::Call, leader::state::LeaderState};
+use super::access::Call;
+use crate::leader::state::LeaderState;
 
 type Answer<T> = Result<Response<T>, Status>;
 

@@ -32,7 +32,13 @@ impl Direct {
                 own: Rights::of(None, caller.role),
                 is_gateway: *is_gateway,
             }),
-            Sender::Certificate { client, address } => {
+            // For a moment after the cluster's end, the gate still admits the admin who wants to see that job's result.
+            Sender::Certificate { client, is_admin: true, .. } if cluster.is_none() => Some(Direct {
+                caller: Caller::new(CallerKind::Certificate, format!("client-{client}")),
+                own: Rights::of(None, Some(ClientRole::Reader)),
+                is_gateway: false,
+            }),
+            Sender::Certificate { client, address, .. } => {
                 let client = cluster.and_then(|it| it.clients.values().find(|it| it.uuid == *client));
                 let client = client.ok_or_else(|| {
                     Status::unauthenticated("this certificate was rejected: it has been revoked")
