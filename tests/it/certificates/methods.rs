@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 108] = [
+const TABLE: [(&str, Callers); 118] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -36,6 +36,16 @@ const TABLE: [(&str, Callers); 108] = [
     ("/muster.v1.TokenService/ListPending", OPERATORS),
     ("/muster.v1.TokenService/RejectPending", ADMINS),
     ("/muster.v1.OperationService/Submit", OPERATORS),
+    ("/muster.v1.AccessService/GetCaller", READERS),
+    ("/muster.v1.AccessService/ListProjects", READERS),
+    ("/muster.v1.AccessService/ListAccess", READERS),
+    ("/muster.v1.AccessService/Logout", READERS),
+    ("/muster.v1.AccessService/EndSessions", ADMINS),
+    ("/muster.v1.AccessService/SearchAudit", ADMINS),
+    ("/muster.v1.LoginService/GetLoginMethods", READERS),
+    ("/muster.v1.LoginService/BeginOidcLogin", READERS),
+    ("/muster.v1.LoginService/Login", READERS),
+    ("/muster.v1.LoginService/ReportLogin", READERS),
     ("/muster.v1.JobService/GetJob", READERS),
     ("/muster.v1.JobService/ListJobs", READERS),
     ("/muster.v1.JobService/FollowJob", READERS),
@@ -167,6 +177,9 @@ fn is_as_expected(path: &str, role: &str, expected: Expected, answer: &Result<()
         Expected::Passes if path.ends_with("/Enrol") && code == Code::PermissionDenied => {
             // Whoever may ask must have a token to get anything.
             message.starts_with("the token is invalid")
+        }
+        Expected::Passes if path.ends_with("Login") => {
+            code == Code::Unimplemented || message.ends_with("signed without --gateway")
         }
         // Only the host's own socket may stop all of its guests. A master daemon does not have the service.
         Expected::Passes if path.contains("HostShutdownService") => {
