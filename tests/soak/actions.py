@@ -5,7 +5,7 @@ master's description of it. Set `may_boot` before a job that may stop the guest.
 """
 
 import writer
-from cluster import FALLIBLE
+from cluster import FALLIBLE, PROJECTS
 from context import other_node
 from deck import Table
 from model import Backup, Content, Instance
@@ -236,3 +236,18 @@ async def evacuate(soak, instance, info):
     """Starts jobs for all instances of a node, which race with the actions on them."""
     side = instance.random.choice(["-p --copy-disks", "-s"])
     await soak.jobs.run(f"node evacuate -f {side} --ignore-unmovable {info['pnode']}")
+
+
+@ACTIONS.entry(2)
+async def change_project(soak, instance, _info):
+    """Gives an instance to a team, which protects it. No removal may succeed, whatever happens to the master."""
+    owner, other = instance.random.sample(PROJECTS, 2)
+    if not await soak.jobs.run(f"instance modify --project {owner} {instance.name}"):
+        return
+    removal = f"instance remove -f --shutdown-timeout 0 {instance.name}"
+    if await soak.jobs.run(removal, team=other):
+        raise Finding(f"team {other} has removed {instance.name} of team {owner}")
+    if await soak.jobs.run(f"instance modify -B protected=true {instance.name}", team=owner):
+        if await soak.jobs.run(removal, team=owner):
+            raise Finding(f"the protected instance {instance.name} was removed")
+        await soak.jobs.run(f"instance modify -B protected=false {instance.name}", team=owner)

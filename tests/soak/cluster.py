@@ -16,6 +16,7 @@ from report import LIMIT_S, Finding, eventually
 NODES = ["node1", "node2", "node3", "node4"]
 # Commands go through the master daemon of node1, so that host never fails.
 FALLIBLE = NODES[1:]
+PROJECTS = ["blue", "red"]
 USAGE_ERROR = 2
 NO_MASTER = 3
 UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f-]{27}")
@@ -51,6 +52,7 @@ class Cluster:
         self.hosts = {node: Host(self.switch, number) for number, node in enumerate(NODES, 1)}
         self.dir = Path(tempfile.mkdtemp(prefix="soak-"))
         self.dir.chmod(0o755)  # Guests run as users of their own.
+        self.tokens = {}
         self.env = {name: value for name, value in os.environ.items() if name != "MUSTER_MASTER"}
         self.env |= {"MUSTER_DIR": str(self.dir), "MUSTER_SOCKET": str(self.dir / "node1/run/master.sock")}
 
@@ -61,6 +63,11 @@ class Cluster:
         size = f"--nodes {len(NODES)} --masters {len(self.masters)}"
         await self.control(f"up {size} --hypervisor qemu --hosts {NETWORK} --owner {os.getpid()}")
         await self.insist("cluster modify --accel tcg")
+        for project in PROJECTS:
+            await self.insist(f"project add {project} --quota instances=100")
+            await self.insist(f"user add {project} --no-password")
+            await self.insist(f"grant add --user {project} --project {project} --role operator")
+            self.tokens[project] = output(await self.gnt(f"token add {project} soak")).strip()
 
     async def down(self):
         await self.run("muster-devcluster", "down")
@@ -70,10 +77,11 @@ class Cluster:
     def delete(self):
         shutil.rmtree(self.dir)
 
-    async def run(self, program, line, node="node1"):
+    async def run(self, program, line, node="node1", team=None):
         """Runs a program on a host. Outside their namespaces, the cluster's addresses may be somebody else's."""
         enter = ["nsenter", f"--net={self.hosts[node].path}"]
-        return await execute(*enter, self.programs / program, *shlex.split(line), env=self.env)
+        env = self.env | ({"MUSTER_TOKEN": self.tokens[team]} if team else {})
+        return await execute(*enter, self.programs / program, *shlex.split(line), env=env)
 
     async def control(self, line):
         self.report.log(f"devcluster {line}")
@@ -83,8 +91,8 @@ class Cluster:
         self.report.log(f"{daemon} on {node}: {line}")
         return output(await self.run(f"muster-{daemon}", f"--config {self.dir / node / daemon}.toml {line}", node))
 
-    async def gnt(self, line):
-        result = await self.run("gnt", line)
+    async def gnt(self, line, team=None):
+        result = await self.run("gnt", line, team=team)
         if result.returncode == USAGE_ERROR:
             output(result)
         return result

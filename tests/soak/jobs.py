@@ -22,10 +22,10 @@ class Jobs:
             f"-F '{' and '.join(f'status != {status}' for status in sorted(ENDED))}'"
         )
 
-    async def submit(self, line):
+    async def submit(self, line, team=None):
         """Returns the job's ID, or None if the master has not accepted it."""
         reason = next(self.reasons)
-        result = await self.cluster.gnt(f"{line} --submit --reason {reason}")
+        result = await self.cluster.gnt(f"{line} --submit --reason {reason}", team)
         if found := re.search(r"JobID: (\d+)", result.stdout):
             job = int(found[1])
         else:
@@ -53,9 +53,9 @@ class Jobs:
         self.report.log(f"killing job {job}")
         await self.cluster.repeat(f"job cancel --kill {job}", lambda result: result.returncode != NO_MASTER)
 
-    async def run(self, line, patience_s=None):
+    async def run(self, line, patience_s=None, team=None):
         """Runs a job, kills it if it outlasts the patience, and returns whether it has committed."""
-        job, info = await self.submit(line), None
+        job, info = await self.submit(line, team), None
         if job:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(patience_s):

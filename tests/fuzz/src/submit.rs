@@ -1,6 +1,7 @@
 //! A client's request for an operation: an example whose cluster there is, then a `SubmitRequest`. Nodes do all that is asked.
 
 use muster_core::{
+    access::{Access, Caller, CallerKind, Principal},
     engine::Submission,
     ops::{Op, SubmitContext},
 };
@@ -21,6 +22,7 @@ pub(crate) fn read(data: &[u8]) {
     let Ok(request) = v1::SubmitRequest::decode(request) else { return };
     let Ok(submit) = operation::submit(request, &cluster.master) else { return };
     // As the master does it: no other operation could make a cluster.
+    authorize_as_team(cluster, submit.op.clone());
     let new_cluster = context.new_cluster.clone().filter(|_| matches!(submit.op, Op::ClusterInit(_)));
     let submission = Submission {
         reason: submit.reason,
@@ -32,6 +34,21 @@ pub(crate) fn read(data: &[u8]) {
     };
     drive(cluster, submission, &mut Willing);
 }
+
+/// The operator of an empty project can do nothing but create new instances in it.
+fn authorize_as_team(cluster: &muster_core::model::Cluster, mut op: Op) {
+    let cluster = muster_core::model::Cluster { access: TEAM.clone(), ..cluster.clone() };
+    let caller = Caller::new(CallerKind::Password, "alice");
+    let who = Principal::new(caller.clone(), TEAM.rights_of(&caller));
+    let Ok(authorized) = op.authorize(Some(&cluster), &who) else { return };
+    assert_eq!(authorized.confined_to.map(|it| it.uuid), Some(muster_core::ops::examples::BLUE));
+    let is_new = |add: &muster_core::ops::InstanceAdd| add.source.is_none() && add.clone_of.is_none();
+    let is_batch = matches!(&op, Op::InstanceMultiAlloc(batch) if batch.instances.iter().all(is_new));
+    assert!(is_batch || matches!(&op, Op::InstanceAdd(add) if is_new(add)), "{op:?}");
+}
+
+static TEAM: std::sync::LazyLock<Access> =
+    std::sync::LazyLock::new(|| muster_core::ops::examples::with_team().access);
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let seed = |(number, (_, _, op)): ([u8; 2], &crate::Example)| {

@@ -246,7 +246,9 @@ impl Simulation {
             os_params_private: Default::default(),
             os_params_secret: Default::default(),
             placement: Default::default(),
-            pool: None, project: None };
+            pool: None,
+            project: None,
+        };
         match self.any_instance(cluster).filter(|_| add.source.is_none() && self.context.random.permille(200))
         {
             Some(original) => {

@@ -14,7 +14,12 @@ use muster_proto::{
         operation_service_client::OperationServiceClient, query_service_client::QueryServiceClient,
     },
 };
-use tonic::transport::Channel;
+use tonic::{
+    Request, Status,
+    metadata::AsciiMetadataValue,
+    service::{Interceptor, interceptor::InterceptedService},
+    transport::Channel,
+};
 use uuid::Uuid;
 
 use crate::Failure;
@@ -27,7 +32,20 @@ const REASON: &str = "muster-bench";
 const AT_ONCE: usize = 1000;
 
 #[derive(Clone)]
-pub(crate) struct Client(Channel);
+pub(crate) struct Client(Channel, Token);
+
+/// The value of the metadata `authorization`, if any.
+#[derive(Clone)]
+struct Token(Option<AsciiMetadataValue>);
+
+impl Interceptor for Token {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        if let Some(value) = &self.0 {
+            request.metadata_mut().insert("authorization", value.clone());
+        }
+        Ok(request)
+    }
+}
 
 pub(crate) fn name(number: u32) -> String {
     format!("{PREFIX}{number}")
@@ -71,7 +89,15 @@ impl Client {
 
     /// Connects to the master daemon of one candidate.
     pub(crate) async fn connect_to(layout: &Layout, node: u32) -> Result<Self, Failure> {
-        Ok(Client(connect_unix(&layout.master_socket(node)).await?))
+        Ok(Client(connect_unix(&layout.master_socket(node)).await?, Token(None)))
+    }
+
+    pub(crate) fn with_token(&self, secret: &str) -> Result<Self, Failure> {
+        Ok(Client(self.0.clone(), Token(Some(format!("Bearer {secret}").parse()?))))
+    }
+
+    fn line(&self) -> InterceptedService<Channel, Token> {
+        InterceptedService::new(self.0.clone(), self.1.clone())
     }
 
     pub(crate) async fn submit(&self, operation: Operation, dry_run: bool) -> Result<u64, Failure> {
@@ -81,7 +107,7 @@ impl Client {
             dry_run,
             ..v1::SubmitRequest::default()
         };
-        Ok(OperationServiceClient::new(self.0.clone()).submit(request).await?.into_inner().job_id)
+        Ok(OperationServiceClient::new(self.line()).submit(request).await?.into_inner().job_id)
     }
 
     /// Runs an operation; the time from its submission to the arrival of the job's end.
@@ -131,7 +157,7 @@ impl Client {
     /// Follows a job to its end, which must be a success.
     pub(crate) async fn follow(&self, id: u64) -> Result<v1::Job, Failure> {
         let follow = v1::FollowJobRequest { id, parent_job: 0 };
-        let mut events = JobServiceClient::new(self.0.clone()).follow_job(follow).await?.into_inner();
+        let mut events = JobServiceClient::new(self.line()).follow_job(follow).await?.into_inner();
         while let Some(event) = events.message().await? {
             if let Some(Event::Done(done)) = event.event {
                 // Read to its end: a stream that is dropped is reset, and many resets end the connection.
@@ -147,20 +173,20 @@ impl Client {
 
     pub(crate) async fn node_count(&self) -> Result<usize, Failure> {
         let request = v1::ListNodesRequest::default();
-        let mut queries = QueryServiceClient::new(self.0.clone()).max_decoding_message_size(usize::MAX);
+        let mut queries = QueryServiceClient::new(self.line()).max_decoding_message_size(usize::MAX);
         Ok(queries.list_nodes(request).await?.into_inner().nodes.len())
     }
 
     /// Returns the number of the node that is the master.
     pub(crate) async fn master(&self) -> Result<u32, Failure> {
         let request = v1::GetClusterRequest::default();
-        let cluster = QueryServiceClient::new(self.0.clone()).get_cluster(request).await?.into_inner();
+        let cluster = QueryServiceClient::new(self.line()).get_cluster(request).await?.into_inner();
         Ok(cluster.master.trim_start_matches("node").parse()?)
     }
 
     /// Returns when the jobs that added the nodes ended, in order.
     pub(crate) async fn nodes_added_ms(&self) -> Result<Vec<u64>, Failure> {
-        let mut jobs = JobServiceClient::new(self.0.clone()).max_decoding_message_size(usize::MAX);
+        let mut jobs = JobServiceClient::new(self.line()).max_decoding_message_size(usize::MAX);
         let listed = jobs.list_jobs(v1::ListJobsRequest { active: false }).await?.into_inner().jobs;
         let added = listed.iter().filter(|job| job.op_id == "OP_ADD_NODE").filter_map(|job| job.ended_ms);
         Ok(added.collect())
@@ -169,7 +195,7 @@ impl Client {
     /// Where a node's daemon listens.
     pub(crate) async fn address(&self, node: &str) -> Result<SocketAddr, Failure> {
         let request = v1::ListNodesRequest::default();
-        let nodes = QueryServiceClient::new(self.0.clone()).list_nodes(request).await?.into_inner().nodes;
+        let nodes = QueryServiceClient::new(self.line()).list_nodes(request).await?.into_inner().nodes;
         let node =
             nodes.iter().find(|known| known.name == node).ok_or_else(|| format!("there is no {node}"))?;
         Ok(SocketAddr::new(node.primary_ip.parse()?, u16::try_from(node.port)?))
@@ -177,20 +203,20 @@ impl Client {
 
     pub(crate) async fn cluster(&self) -> Result<Uuid, Failure> {
         let request = v1::GetClusterRequest::default();
-        let cluster = QueryServiceClient::new(self.0.clone()).get_cluster(request).await?.into_inner();
+        let cluster = QueryServiceClient::new(self.line()).get_cluster(request).await?.into_inner();
         Ok(cluster.uuid.parse()?)
     }
 
     pub(crate) async fn instance(&self, number: u32) -> Result<v1::InstanceInfo, Failure> {
         let request = v1::ListInstancesRequest { names: vec![name(number)], live: false, ask_agents: false };
-        let mut known = QueryServiceClient::new(self.0.clone()).list_instances(request).await?.into_inner();
+        let mut known = QueryServiceClient::new(self.line()).list_instances(request).await?.into_inner();
         Ok(known.instances.pop().ok_or_else(|| format!("there is no instance {}", name(number)))?)
     }
 
     /// The numbers of its instances.
     pub(crate) async fn instances(&self) -> Result<Vec<u32>, Failure> {
         let request = v1::ListInstancesRequest { names: Vec::new(), live: false, ask_agents: false };
-        let known = QueryServiceClient::new(self.0.clone())
+        let known = QueryServiceClient::new(self.line())
             .max_decoding_message_size(usize::MAX)
             .list_instances(request)
             .await?
@@ -202,7 +228,7 @@ impl Client {
 
     /// Removes the instances and archives the jobs of this run, and of one that was killed.
     pub(crate) async fn clean_up(&self) -> Result<(), Failure> {
-        let mut jobs = JobServiceClient::new(self.0.clone());
+        let mut jobs = JobServiceClient::new(self.line());
         let active = jobs.list_jobs(v1::ListJobsRequest { active: true }).await?.into_inner().jobs;
         for left in active.iter().filter(|job| job.reason == REASON) {
             // However it ends.
@@ -214,7 +240,7 @@ impl Client {
 
     /// Archives its jobs that are over.
     pub(crate) async fn archive(&self) -> Result<(), Failure> {
-        let mut jobs = JobServiceClient::new(self.0.clone()).max_decoding_message_size(usize::MAX);
+        let mut jobs = JobServiceClient::new(self.line()).max_decoding_message_size(usize::MAX);
         let listed = jobs.list_jobs(v1::ListJobsRequest { active: false }).await?.into_inner().jobs;
         let own: Vec<u64> = listed.iter().filter(|job| job.reason == REASON).map(|job| job.id).collect();
         for ids in own.chunks(AT_ONCE) {

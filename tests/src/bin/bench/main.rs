@@ -24,6 +24,7 @@ mod machine;
 mod nbd;
 mod restarts;
 mod scale;
+mod teams;
 mod web;
 
 use std::{
@@ -80,6 +81,9 @@ struct Arguments {
     #[arg(long, value_name = "INSTANCES", value_parser = value_parser!(u32).range(1..=60_000))]
     #[arg(conflicts_with_all = ["connections", "browsers", "hostile", "instances", "restarts", "disks", "many_nodes"])]
     console: Option<u32>,
+    /// Only fill a new cluster with so many projects of 100 instances and the baseline with as many instances, and compare them
+    #[arg(long, requires = "baseline", value_parser = value_parser!(u32).range(1..=500))]
+    projects: Option<u32>,
     /// A second cluster as the baseline: another release for the job rate, or a small cluster with --many-nodes
     #[arg(long, value_name = "DIR")]
     baseline: Option<PathBuf>,
@@ -121,6 +125,11 @@ async fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
     let client = Client::connect(&layout).await?;
     let mut figures = Figures::new(arguments.json);
+    if let Some((projects, baseline)) = arguments.projects.zip(arguments.baseline.as_deref()) {
+        let baseline = Client::connect(&Layout::open(baseline)?).await?;
+        teams::measure(&client, &baseline, arguments, projects, &mut figures).await?;
+        return figures.end();
+    }
     if let Some(instances) = arguments.console {
         console::measure(&layout, &client, instances, arguments.rounds, &mut figures).await?;
         return figures.end();
