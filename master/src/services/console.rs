@@ -6,7 +6,12 @@ mod read_ahead;
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 use futures::{Stream, StreamExt, stream};
-use muster_core::{access::Need, certificates::ClientRole::Operator, model::Instance, names::NodeName};
+use muster_core::{
+    access::{Need, Rights},
+    certificates::ClientRole::Operator,
+    model::Instance,
+    names::NodeName,
+};
 use muster_proto::v1::{self, instance_console_input::Input};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
@@ -43,7 +48,7 @@ pub(super) async fn open(
     call: &Arc<Call>,
     mut inputs: Streaming<v1::InstanceConsoleInput>,
 ) -> Result<Output, Status> {
-    let permit = CONSOLES.try_acquire().map_err(|_| too_many(CONSOLES_MAX, "consoles"))?;
+    let permit = reserve(&CONSOLES, CONSOLES_MAX, &call.who.rights, "consoles")?;
     let (instance, node) = target(handle, call, "console", &mut inputs).await?;
     let output = node.console(instance.uuid, typed(inputs).take_until(revoked(call, &instance))).await;
     let output = output.map_err(|error| refused(&instance, &instance.primary, error))?;
@@ -57,7 +62,7 @@ pub(super) async fn open_screen(
     call: &Arc<Call>,
     mut inputs: Streaming<v1::InstanceConsoleInput>,
 ) -> Result<Output, Status> {
-    let permit = SCREENS.try_acquire().map_err(|_| too_many(SCREENS_MAX, "screens"))?;
+    let permit = reserve(&SCREENS, SCREENS_MAX, &call.who.rights, "screens")?;
     let (instance, node) = target(handle, call, "screen", &mut inputs).await?;
     let output = node.screen(instance.uuid, typed(inputs).take_until(revoked(call, &instance))).await;
     let output = output.map_err(|error| refused(&instance, &instance.primary, error))?;
@@ -116,8 +121,18 @@ fn revoked(call: &Arc<Call>, instance: &Instance) -> impl Future<Output = Status
         .revoked(move |cluster| rights.allow(cluster.instances.get(&name).map(|it| it.project), Operator))
 }
 
-fn too_many(count: usize, streams: &str) -> Status {
-    Status::resource_exhausted(format!("{count} {streams} are already open; try again later"))
+/// Takes one of `max` places. The last quarter is for the cluster's operators, so that no team can lock them out.
+fn reserve<'a>(
+    places: &'a Semaphore,
+    max: usize,
+    rights: &Rights,
+    streams: &str,
+) -> Result<SemaphorePermit<'a>, Status> {
+    let kept = if rights.allow(None, Operator) { 0 } else { max / 4 };
+    let permit = places.try_acquire().ok().filter(|_| places.available_permits() >= kept);
+    permit.ok_or_else(|| {
+        Status::resource_exhausted(format!("{} {streams} are already open; try again later", max - kept))
+    })
 }
 
 /// Reads the client's first message, and returns the instance that it names with the client of its primary node.
@@ -193,5 +208,20 @@ fn refused(instance: &Instance, node: &NodeName, error: CallError) -> Status {
             Status::failed_precondition(text)
         }
         CallError::Refused { code, .. } => Status::new(code, text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn teams_leave_consoles_for_the_operators_of_the_cluster() {
+        let places = Semaphore::new(8);
+        let taken = [Some(uuid::Uuid::max()), None].map(|project| {
+            let rights = Rights::of(project, Some(Operator));
+            Vec::from_iter(std::iter::from_fn(|| reserve(&places, 8, &rights, "consoles").ok()))
+        });
+        assert_eq!(taken.each_ref().map(Vec::len), [6, 2]);
     }
 }
