@@ -39,7 +39,7 @@ fn a_team_cannot_reach_the_host() {
     ] {
         team.refused(&format!("{ADD} {flags} web1"), why);
     }
-    team.refused("instance add -t plain --disk 0:adopt=root web1", "role admin");
+    team.refused("instance add -t plain -o none --disk 0:adopt=root web1", "role admin");
     team.refused("instance add -t sharedfile -s 1M -o none web1", "may not use pool");
     team.refused("instance add -t file -s 1M -o windows web1", "may not use OS windows");
     team.refused(
