@@ -35,7 +35,7 @@ const API_SESSIONS_MAX: usize = 4096;
 /// Other logins from the same address wait meanwhile.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// What the master is told about a user. It has no `Debug`, which would print the secret.
+/// A user's credential for the master. It has no `Debug`, which would print the secret.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Credential {
     /// A user of the users file, for whom this daemon vouches.

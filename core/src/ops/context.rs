@@ -18,7 +18,7 @@ use crate::{
 /// A host that has requested to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingNode {
-    /// What its daemon advertises, else the source address.
+    /// The address that its daemon advertises, else the source address.
     pub ip: IpAddr,
     pub port: u16,
     /// Its daemon runs hooks only.
@@ -37,7 +37,7 @@ pub struct SubmitContext {
     /// Wall clock, ms since 1970.
     pub now_ms: u64,
     pub repair: Option<Repair>,
-    /// What the node that the operation is about says of its host, where that is known.
+    /// The host facts of the operation's node, if they are known.
     pub node_facts: Option<NodeFacts>,
     /// The nodes that placement must not choose, such as those without the OS definition, with the reasons.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -324,7 +324,7 @@ pub fn is_for_clients(path: &str) -> bool {
     is_of_leader && roles_for(path).is_some_and(|it| it.contains(Role::Admin) && !it.contains(Role::None))
 }
 
-/// What people ask for by the methods that not every client may call.
+/// Describes a restricted method, for refusals.
 pub fn purpose(path: &str) -> Option<&'static str> {
     Some(match path.strip_prefix("/muster.v1.")? {
         "TokenService/CreateToken" => "creating a token",

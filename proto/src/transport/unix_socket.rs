@@ -41,7 +41,7 @@ pub enum SocketPolicy {
     Node,
 }
 
-/// What the kernel reported of a process when it connected, beyond its user.
+/// The groups and login user of a process when it connected.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ProcessDetails {
     pub groups: Vec<u32>,

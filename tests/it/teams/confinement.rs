@@ -1,4 +1,4 @@
-//! What a project's operator cannot reach: the hosts, and other projects by way of names.
+//! Isolation of a project's operator from the hosts, and from other projects when names are reused.
 
 use muster_proto::v1::JobStatus;
 

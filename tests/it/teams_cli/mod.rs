@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, Output, run};
 
-/// What `console --log` says of a simulated guest, once access was allowed.
+/// The output of `console --log` for a simulated guest, once access was allowed.
 const EMPTY_LOG: &[&str] = &["has no log of"];
 
 /// The holder of an API token.

@@ -32,7 +32,7 @@ pub(crate) struct Call {
     pub(super) term: Arc<LeaderState>,
     pub(super) origin: Origin,
     pub(crate) who: Principal,
-    /// What the audit trail will say, if the call gets there.
+    /// The call's audit entry, which is written only for audited outcomes.
     pub(super) entry: Arc<Mutex<Entry>>,
 }
 
