@@ -67,6 +67,16 @@ fn a_roll_under_a_guest_is_seen() {
 /// In this seed, a migration to the node is still running when its roll finds it empty.
 #[test]
 fn a_roll_does_not_overlook_an_arriving_guest() {
+    check_storage_seed(891);
+}
+
+/// In this seed, the new master's node is drained while the handover to it runs its pre hooks.
+#[test]
+fn a_handover_may_undrain_the_new_master() {
+    check_storage_seed(927);
+}
+
+fn check_storage_seed(seed: u64) {
     let options = Options {
         storage: true,
         events: 600,
@@ -74,7 +84,7 @@ fn a_roll_does_not_overlook_an_arriving_guest() {
         deaths_permille: 10,
         ..Options::default()
     };
-    let summary = run_seeds(891, 1, &options, 1);
+    let summary = run_seeds(seed, 1, &options, 1);
     assert!(summary.failures.is_empty(), "{:?}", summary.failures[0].violation);
 }
 

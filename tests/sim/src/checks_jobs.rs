@@ -145,6 +145,13 @@ impl Simulation {
             allowed.extend(key_of_checked_replicas(job));
             allowed.extend(released.cluster.iter().flat_map(|cluster| keys_of_lost_replicas(job, cluster)));
         }
+        // A new master clears the drained and offline marks of its node, in the commit that names it.
+        if let Some(cluster) = &released.cluster
+            && self.tracks.master_node.replace(cluster.master.clone()).as_ref() != Some(&cluster.master)
+            && cluster.nodes.get(&cluster.master).is_some_and(|node| !node.drained && !node.offline)
+        {
+            allowed.insert(keys::node(&cluster.master));
+        }
         self.check_begun(&before);
         self.check_repairs(&released.jobs);
         for id in &released.archived {

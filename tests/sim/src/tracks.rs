@@ -45,6 +45,8 @@ impl Track {
 pub(crate) struct Tracks {
     pub(crate) jobs: BTreeMap<u64, Track>,
     pub(crate) last_master: u64,
+    /// The master's node in the last configuration that was released.
+    pub(crate) master_node: Option<NodeName>,
     /// The undos that failed and were not made good, by job.
     pub(crate) failed_undos: BTreeMap<u64, Vec<Call>>,
     /// What repairs that succeeded have done, by the job that was repaired.
