@@ -10,6 +10,7 @@
 //! | `score` | Ganeti's cluster score, and the objectives of the searches |
 //! | `rules`, `redundancy`, `cpus` | the one check of a change: capacity, N+1, tags, node filters and CPU features |
 //! | `choose`, `explain` | the choice of nodes for one instance, and the reasons when there is none |
+//! | `measured` | measured CPU load, which the balancer weighs on request |
 //! | `problems` | the rules that the present state breaks |
 //! | `capacity`, `balance` | the two searches; they are slow, so they never run in the engine |
 //! | `hosts`, `from_cluster`, `ledger` | the model of a live cluster, with the claims of running jobs |
@@ -25,6 +26,7 @@ mod hosts;
 pub mod iallocator;
 mod layout;
 mod ledger;
+mod measured;
 mod model;
 mod pools;
 mod problems;
@@ -46,6 +48,7 @@ pub use from_cluster::{committed, limits_of, reserved_memory};
 pub use hosts::{Host, Hosts, PoolState};
 pub use layout::Amounts;
 pub use ledger::Ledger;
+pub use measured::{MeasuredLoad, Unmeasured};
 pub use model::{Guest, Model, Nodes};
 pub use problems::{Problem, ProblemKind};
 pub use rules::Severity;

@@ -144,6 +144,7 @@ impl Model {
         let primary = guest.on_primary();
         Demand {
             primary,
+            millicpus: 0,
             replica_disk: guest.replica_disk,
             protected: if guest.auto_balance { primary.memory } else { 0 },
             reach: guest.reach,

@@ -12,6 +12,8 @@ use super::{
 const ROUNDER: f64 = 1_572_864.0;
 /// Shares are cut off here, which keeps the sums of 4,096 nodes exact.
 const SHARE_MAX: f64 = 20.0;
+/// The weight of measured load. Moving a busy guest may unbalance memory and vCPUs, so it must outweigh both.
+const MEASURED_WEIGHT: f64 = 3.0;
 
 #[inline]
 fn rounded(number: f64) -> f64 {
@@ -60,6 +62,9 @@ pub(super) struct Sums {
     /// Over the online nodes: the shares of free memory, free disk space, used vCPUs and N+1 reserve.
     shares: [f64; 4],
     squares: [f64; 4],
+    /// The same for the measured CPU demand.
+    measured: f64,
+    measured_squares: f64,
     violations: f64,
     preferences: f64,
     exposed: f64,
@@ -104,6 +109,11 @@ impl Sums {
             self.shares[term] += times * rounded(share);
             self.squares[term] += times * rounded(share * share);
         }
+        if load.millicpus != 0 {
+            let share = (real(load.millicpus) * cpus / 1000.0).min(SHARE_MAX);
+            self.measured += times * rounded(share);
+            self.measured_squares += times * rounded(share * share);
+        }
         let spare = free.memory - load.reserve;
         if (spare | free.disk | free.vcpus) < 0 {
             let over = |free: i64, scale: f64| (real(-free) * scale).clamp(0.0, SHARE_MAX);
@@ -121,6 +131,10 @@ impl Sums {
         for (sum, squares) in self.shares.into_iter().zip(self.squares) {
             let mean = sum * each;
             spread += (squares * each - mean * mean).max(0.0).sqrt();
+        }
+        if self.measured > 0.0 {
+            let mean = self.measured * each;
+            spread += MEASURED_WEIGHT * (self.measured_squares * each - mean * mean).max(0.0).sqrt();
         }
         self.violations
             + objective.spread * spread

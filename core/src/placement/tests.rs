@@ -3,6 +3,7 @@
 mod balancing;
 mod cpus;
 mod formats;
+mod measured;
 mod rules;
 
 use super::{Model, text};

@@ -54,6 +54,8 @@ pub(super) struct Rules {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Demand {
     pub(super) primary: Amounts,
+    /// Its measured CPU demand; 0 unless load is weighed.
+    pub(super) millicpus: i64,
     pub(super) replica_disk: i64,
     pub(super) shares: Shares,
     /// The memory that it needs elsewhere if its primary node fails.
@@ -94,6 +96,20 @@ pub(super) struct Load {
     pub(super) reserve: i64,
     pub(super) primaries: i64,
     pub(super) replicas: i64,
+    /// The measured CPU demand of the host and its guests; 0 unless load is weighed.
+    pub(super) millicpus: i64,
+}
+
+impl Load {
+    #[inline]
+    fn with_primary(&self, demand: &Demand, times: i64) -> Load {
+        Load {
+            used: self.used.plus(demand.primary, times),
+            primaries: self.primaries + times,
+            millicpus: self.millicpus + times * demand.millicpus,
+            ..*self
+        }
+    }
 }
 
 /// A few keys with nonzero amounts, in the order of the keys.
@@ -198,6 +214,11 @@ impl Usage {
         self.set_load(node, Load { used: self.loads[node].used.plus(amounts, times), ..self.loads[node] });
     }
 
+    /// Adds measured CPU demand to a node.
+    pub(super) fn add_millicpus(&mut self, node: usize, millicpus: i64) {
+        self.set_load(node, Load { millicpus: self.loads[node].millicpus + millicpus, ..self.loads[node] });
+    }
+
     fn pool_key(&self, pool: usize, node: usize) -> (usize, Option<usize>) {
         (pool, (!self.layout.nodes[node].pools[pool].is_shared).then_some(node))
     }
@@ -249,11 +270,7 @@ impl Usage {
             }
             self.floating_counts[self.layout.nodes[primary].group] += times;
         }
-        let load = self.loads[primary];
-        self.set_load(
-            primary,
-            Load { used: load.used.plus(demand.primary, times), primaries: load.primaries + times, ..load },
-        );
+        self.set_load(primary, self.loads[primary].with_primary(demand, times));
         if let Some(secondary) = at.secondary {
             let (load, peers) = (self.loads[secondary], &mut self.takes_over[secondary]);
             peers.add(primary, times * demand.protected);
@@ -319,7 +336,7 @@ impl Usage {
         let mut sums = self.sums[group];
         sums.add_points(self.points(demand, at), 1.0);
         let load = &self.loads[at.primary];
-        let with = Load { used: load.used.plus(demand.primary, 1), primaries: load.primaries + 1, ..*load };
+        let with = load.with_primary(demand, 1);
         sums.replace_node(layout, at.primary, load, &with);
         let Some(secondary) = at.secondary else { return sums.value(layout.online[group].len(), objective) };
         let load = &self.loads[secondary];

@@ -136,7 +136,9 @@ impl Search<'_> {
         let imbalance = value(base, &Objective::SPREAD) - value(base, &Objective::PENALTIES);
         let is_better = gain >= GAIN_MIN.max(GAIN_SHARE_MIN * imbalance)
             || (gain > 0.0 && repair.is_none() && mends(&full));
-        if is_better { Some(full) } else { repair }
+        // The gain from measured load has no bound, and must not be bought with a rule that stays broken.
+        let skips_repair = self.start.weighs_load() && full.end.problems().len() > base.problems().len();
+        if is_better && !skips_repair { Some(full) } else { repair }
     }
 
     /// Returns the best plan within the budget. If an end state costs too much, cheaper ones are tried too.
