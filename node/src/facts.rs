@@ -55,6 +55,7 @@ pub struct Facts {
     instances: Vec<InstanceName>,
     clients: BTreeMap<Fingerprint, ClientRole>,
     hooks_version: HooksVersion,
+    simulate_load: bool,
 }
 
 fn wrong(error: impl std::fmt::Display) -> Status {
@@ -97,6 +98,7 @@ impl Facts {
                 .collect::<Result<_, _>>()?,
             clients: wire.clients.iter().map(client).collect::<Result<_, _>>()?,
             hooks_version: wire.hooks_version.and_then(version_from_wire).unwrap_or_default(),
+            simulate_load: wire.simulate_load,
         })
     }
 
@@ -134,6 +136,8 @@ struct FactsRecord {
     /// The nodes' addresses.
     #[serde(default)]
     members: BTreeSet<IpAddr>,
+    #[serde(default)]
+    simulate_load: bool,
     /// The boot in which they were written: the files are not synced, and may be empty after a loss of power.
     boot: String,
 }
@@ -193,6 +197,11 @@ impl FactStore {
         self.kept().serial
     }
 
+    /// Whether the cluster has the fake hypervisor.
+    pub(crate) fn simulates_load(&self) -> bool {
+        self.kept().simulate_load
+    }
+
     /// The role of a client's certificate, if it is accepted.
     pub fn client(&self, fingerprint: &Fingerprint) -> Option<ClientRole> {
         self.kept().clients.get(fingerprint).copied()
@@ -237,6 +246,7 @@ impl FactStore {
             serial: facts.serial,
             clients: facts.clients.clone(),
             members: facts.nodes.iter().flat_map(|node| [node.1, node.2]).collect(),
+            simulate_load: facts.simulate_load,
             boot: boot(),
         };
         write_whole(&self.record, RECORD_FORMAT.encode(&next).as_bytes(), MODE_PRIVATE)?;
@@ -301,6 +311,7 @@ mod tests {
             hooks_version: Some(2),
             master_ip: None,
             master_netdev: None,
+            simulate_load: false,
         }
     }
 

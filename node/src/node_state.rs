@@ -30,6 +30,10 @@ fn gather(agent: &Agent) -> v1::NodeState {
         facts_serial: agent.facts().serial(),
         boot_id: muster_host::boot_id().unwrap_or_default(),
         tasks: task_states(),
+        // The part that runs guests fills it in.
+        load: agent
+            .runs_guests()
+            .then(|| v1::NodeLoad { simulated: agent.facts().simulates_load(), ..Default::default() }),
         ..v1::NodeState::default()
     };
     if let Some(tls) = agent.credentials().tls() {

@@ -4,6 +4,9 @@
 //! [guest_start]
 //! fail = "no memory left"
 //! delay_ms = 5000
+//!
+//! [load]
+//! cpu_pressure = 80
 //! ```
 
 use std::{collections::BTreeMap, fs, io, path::PathBuf, time::Duration};
@@ -11,6 +14,8 @@ use std::{collections::BTreeMap, fs, io, path::PathBuf, time::Duration};
 use muster_core::calls::NodeCall;
 use serde::Deserialize;
 use serde_json::json;
+
+use crate::load::InjectedLoad;
 
 /// An image is written.
 pub(crate) const WRITE_IMAGE: &str = "write_image";
@@ -39,6 +44,14 @@ struct FaultTable {
     delay_ms: u64,
 }
 
+#[derive(Default, Deserialize)]
+struct FaultFile {
+    #[serde(default)]
+    load: InjectedLoad,
+    #[serde(flatten)]
+    calls: BTreeMap<String, FaultTable>,
+}
+
 /// A fault to inject before a call is executed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Fault {
@@ -63,26 +76,34 @@ impl Faults {
     /// The fault at a call. A file that can't be read or understood fails every call, and says so: a test that
     /// misspells a fault must not pass for want of it.
     pub(crate) fn at(&self, name: &str) -> Fault {
-        let text = match fs::read_to_string(&self.path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Fault::default(),
-            Err(error) => return self.broken(error),
-        };
-        match toml::from_str::<BTreeMap<String, FaultTable>>(&text) {
-            Ok(mut tables) => {
-                if let Some(unknown) = tables.keys().find(|name| !is_known(name)) {
-                    return self.broken(format!("unknown call {unknown}"));
-                }
-                let FaultTable { fail, delay_ms } = tables.remove(name).unwrap_or_default();
+        match self.read() {
+            Ok(mut file) => {
+                let FaultTable { fail, delay_ms } = file.calls.remove(name).unwrap_or_default();
                 Fault { delay: Duration::from_millis(delay_ms), fail }
             }
-            Err(error) => self.broken(error),
+            Err(why) => Fault { delay: Duration::ZERO, fail: Some(why) },
         }
     }
 
-    fn broken(&self, error: impl std::fmt::Display) -> Fault {
-        let fail = format!("cannot use fault file {}: {error}", self.path.display());
-        Fault { delay: Duration::ZERO, fail: Some(fail) }
+    /// Returns the load that the fake hypervisor simulates.
+    pub(crate) fn load(&self) -> Result<InjectedLoad, String> {
+        Ok(self.read()?.load)
+    }
+
+    fn read(&self) -> Result<FaultFile, String> {
+        let text = match fs::read_to_string(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(FaultFile::default()),
+            read => read.map_err(|error| self.broken(error))?,
+        };
+        let file: FaultFile = toml::from_str(&text).map_err(|error| self.broken(error))?;
+        match file.calls.keys().find(|name| !is_known(name)) {
+            Some(unknown) => Err(self.broken(format!("unknown call {unknown}"))),
+            None => Ok(file),
+        }
+    }
+
+    fn broken(&self, error: impl std::fmt::Display) -> String {
+        format!("cannot use fault file {}: {error}", self.path.display())
     }
 }
 

@@ -23,6 +23,7 @@ pub mod images;
 mod job_locks;
 mod label_calls;
 mod labels;
+mod load;
 pub mod nbd_client;
 mod nbd_handshake;
 mod network;

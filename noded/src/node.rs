@@ -22,6 +22,7 @@ use crate::{
     images::{ImageStore, Sandbox},
     job_locks::JobLocks,
     labels::Labels,
+    load::{Meter, Simulation},
     network::configure_site_script,
     os::{OsError, Oses},
     os_sources::OsSources,
@@ -71,6 +72,8 @@ pub(crate) struct Node {
     /// Copies that other nodes' guests write to.
     pub(crate) serving: Arc<Serving>,
     pub(crate) faults: Faults,
+    pub(crate) load_meter: Mutex<Meter>,
+    pub(crate) simulated_load: Mutex<Simulation>,
     pub(crate) ganeti: GanetiHost,
     pub(crate) calls: NodeCalls,
     /// One call of a job at a time.
@@ -128,6 +131,8 @@ impl Node {
             captures: ActiveCaptures::default(),
             ganeti: GanetiHost(config.host_root.clone()),
             faults: Faults::new(folder.join("faults.toml")),
+            load_meter: Mutex::new(Meter::from_environment()),
+            simulated_load: Mutex::default(),
             turns: JobLocks::default(),
             guest_calls: GuestCalls::new(StoppingMarker::new(&config.run_dir)),
             transfers: Arc::default(),
@@ -157,7 +162,8 @@ impl Node {
 
 fn hypervisor_paths(config: &Config, users: GuestUsers) -> HypervisorPaths {
     let certificates = config.data_certificates_link();
-    HypervisorPaths { state: config.node_dir(), run: config.run_dir.clone(), certificates, users }
+    let images = config.storage_dir.join(crate::images::DIRECTORY);
+    HypervisorPaths { state: config.node_dir(), run: config.run_dir.clone(), certificates, images, users }
 }
 
 /// Opens only the hypervisors, to stop guests while no daemon runs. The caller holds the node lock.

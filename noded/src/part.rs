@@ -1,6 +1,6 @@
 //! The part of a node daemon that runs guests: its state reports and its wiring into the daemon.
 
-use std::{future::ready, sync::Arc};
+use std::{future::ready, path::Path, sync::Arc, time::Instant};
 
 use futures::future::BoxFuture;
 use muster_core::{devices::PoolName, disk_template::DiskTemplate};
@@ -22,6 +22,7 @@ use crate::{
         HypervisorError, IoError, MirrorReport, RunState, configure_replica_timeout, watch_host_cpu,
     },
     images::{self, ImageGrpc},
+    load::HostSample,
     network::configure_site_script,
     node::Node,
     service::{HostShutdownGrpc, NodeGrpc, TransferGrpc},
@@ -93,6 +94,17 @@ impl Node {
         // After the mirrors: one that is reported as ready has its guard by now.
         state.guards.extend(mirrors.iter().flat_map(|mirrors| mirrors.guards()).map(v1::GuardReport::from));
         problems
+    }
+
+    fn report_load(&self, state: &mut v1::NodeState) {
+        if state.load.is_some_and(|load| load.simulated) {
+            match self.faults.load() {
+                Ok(load) => lock(&self.simulated_load).report(&load, || self.hypervisors.states().0, state),
+                Err(why) => state.warnings.push(why),
+            }
+        } else {
+            lock(&self.load_meter).report(Instant::now(), || HostSample::read(Path::new("/proc")), state);
+        }
     }
 
     fn report_disks(&self, state: &mut v1::NodeState) -> Result<(), StorageError> {
@@ -172,6 +184,7 @@ impl NodePart for Node {
         problems.extend(self.report_guests(state).iter().map(|error| error_chain(error)));
         // After the guests: a report that shows one as shut down for its host must not invite its restart.
         state.stopping = self.guest_calls.marker.is_set();
+        self.report_load(state);
         if let Some(share) = self.share.as_ref().map(ShareProbe::problems) {
             problems.extend(share.access);
             state.warnings.extend(share.locks);

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use muster_core::model::Cluster;
+use muster_core::{hypervisor::HypervisorKind, model::Cluster};
 use muster_host::tasks;
 use muster_proto::{convert::hooks::version_to_wire, v1};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -31,6 +31,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// The facts that scripts may see of a configuration.
 pub(super) fn facts_of(cluster: &Cluster) -> v1::Facts {
     v1::Facts {
+        simulate_load: cluster.hypervisor == HypervisorKind::Fake,
         serial: cluster.serial,
         cluster_name: cluster.name.as_str().to_owned(),
         master_node: cluster.master.as_str().to_owned(),

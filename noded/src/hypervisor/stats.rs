@@ -12,6 +12,8 @@ pub struct GuestStats {
     /// The uptime at which the counters were read.
     pub sampled_uptime: Duration,
     pub cpu: Duration,
+    /// The time that its vCPU threads have waited for a CPU, with their number.
+    pub cpu_wait: Option<(Duration, u32)>,
     pub resident_bytes: u64,
     pub disks: Vec<DiskStats>,
     pub nics: Vec<NicStats>,
@@ -60,6 +62,9 @@ impl From<GuestStats> for v1::GuestStats {
             uptime_ms: millis(stats.uptime),
             sampled_uptime_ms: millis(stats.sampled_uptime),
             cpu_ms: millis(stats.cpu),
+            cpu_wait_ms: stats.cpu_wait.map(|(wait, _)| millis(wait)),
+            vcpu_threads: stats.cpu_wait.map_or(0, |(_, threads)| threads),
+            load: None,
             resident_bytes: stats.resident_bytes,
             disks: stats.disks.into_iter().map(disk).collect(),
             nics: stats.nics.into_iter().map(nic).collect(),

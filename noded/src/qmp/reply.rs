@@ -71,6 +71,7 @@ pub(crate) struct Version {
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Cpu {
     pub(crate) qom_path: String,
+    pub(crate) thread_id: u32,
 }
 
 /// A CPU model in QEMU's list.

@@ -123,6 +123,8 @@ pub(super) fn spawn(layout: &Layout, daemon: Daemon) -> Result<Child, Devcluster
     let err = open().map_err(DevclusterError::file("open", &log_path))?;
     let mut command = Command::new(&program);
     command.arg("--config").arg(layout.config(daemon)).env(MARK, layout.dir()).current_dir("/");
+    // All nodes share one machine, whose load is not theirs.
+    command.env("MUSTER_IGNORE_STARVATION", "1");
     command.stdin(Stdio::null()).stdout(out).stderr(err);
     let (Daemon::Node(number) | Daemon::Master(number)) = daemon;
     enter_network(layout, number, &mut command)?;

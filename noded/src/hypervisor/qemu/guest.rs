@@ -57,6 +57,8 @@ pub(crate) struct Sample {
     pub(super) process: Mutex<Option<(ProcessUsage, Duration)>>,
     pub(super) disks: Mutex<Vec<DiskStats>>,
     pub(super) nics: Mutex<Vec<NicStats>>,
+    /// The IDs of its vCPU threads, once QEMU has named them.
+    pub(super) vcpu_threads: Mutex<Vec<u32>>,
 }
 
 /// A monitored QEMU guest.

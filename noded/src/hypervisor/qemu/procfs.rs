@@ -31,6 +31,8 @@ pub(super) struct ProcessUsage {
     started: Duration,
     /// The user and system time of all its threads, which includes the time in guest mode.
     pub(super) cpu: Duration,
+    /// The time that the chosen threads have spent on a run queue, with their number.
+    pub(super) cpu_wait: Option<(Duration, u32)>,
     pub(super) resident_bytes: u64,
 }
 
@@ -40,14 +42,26 @@ impl ProcessUsage {
     }
 }
 
-/// Samples a process; `None` if it is gone, or its number belongs to another by now.
-pub(super) fn process_usage(process: &ProcessId) -> Option<ProcessUsage> {
+/// Samples a process and the wait of some of its threads; `None` if it is gone, or its number belongs to another by now.
+pub(super) fn process_usage(process: &ProcessId, threads: &[u32]) -> Option<ProcessUsage> {
     // A process chooses its own name, which need not be UTF-8.
-    let read = |file| {
+    let read = |file: &str| {
         Some(String::from_utf8_lossy(&fs::read(format!("/proc/{}/{file}", process.pid)).ok()?).into_owned())
     };
     let status = read("status")?;
-    parse_process(&read("stat")?, &status).filter(|usage| usage.started == ticks(process.start_ticks))
+    let waits = threads.iter().map(|thread| parse_wait(&read(&format!("task/{thread}/schedstat"))?));
+    let count = u32::try_from(threads.len()).ok().filter(|count| *count > 0);
+    let cpu_wait = waits.sum::<Option<Duration>>().zip(count);
+    let usage = ProcessUsage { cpu_wait, ..parse_process(&read("stat")?, &status)? };
+    (usage.started == ticks(process.start_ticks)).then_some(usage)
+}
+
+/// Parses `schedstat`: nanoseconds on a CPU, nanoseconds on a run queue, and time slices. A kernel that does not
+/// count them prints zeros.
+fn parse_wait(schedstat: &str) -> Option<Duration> {
+    let mut fields = schedstat.split_whitespace().skip(1).map(|field| field.parse::<u64>().ok());
+    let (waited, slices) = (fields.next()??, fields.next()??);
+    (slices > 0).then(|| Duration::from_nanos(waited))
 }
 
 fn ticks(count: u64) -> Duration {
@@ -62,6 +76,7 @@ fn parse_process(stat: &str, status: &str) -> Option<ProcessUsage> {
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     let resident_kib: u64 = resident.split_whitespace().next()?.parse().ok()?;
     Some(ProcessUsage {
+        cpu_wait: None,
         started: ticks(start),
         cpu: ticks(user.saturating_add(system)),
         resident_bytes: resident_kib.saturating_mul(1024),
@@ -114,10 +129,16 @@ mod tests {
     }
 
     #[test]
+    fn a_wait_that_the_kernel_does_not_count_is_unknown() {
+        assert_eq!(parse_wait("900 2000000 3\n"), Some(Duration::from_millis(2)));
+        assert_eq!(["0 0 0\n", "1 2", ""].map(parse_wait), [None; 3]);
+    }
+
+    #[test]
     fn a_reused_process_number_is_not_sampled() {
         let own = ProcessId::of(i32::try_from(std::process::id()).unwrap()).unwrap();
-        assert!(process_usage(&own).unwrap().resident_bytes > 0);
-        assert_eq!(process_usage(&ProcessId { start_ticks: own.start_ticks + 1, ..own }), None);
+        assert!(process_usage(&own, &[]).unwrap().resident_bytes > 0);
+        assert_eq!(process_usage(&ProcessId { start_ticks: own.start_ticks + 1, ..own }, &[]), None);
     }
 
     #[test]

@@ -6,7 +6,7 @@
 
 mod block;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use muster_host::{ProcessId, lock, tasks};
 use tokio::{
@@ -19,7 +19,12 @@ use super::{
     guest::{Guest, Sample},
     procfs,
 };
-use crate::{hypervisor::GuestStats, network::tap_name, process};
+use crate::{
+    hypervisor::GuestStats,
+    network::tap_name,
+    process,
+    qmp::{QmpError, command},
+};
 
 /// Half of the longest time between two state reports, so that each has new counters.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -29,13 +34,14 @@ static SEARCH: Semaphore = Semaphore::const_new(1);
 
 /// Returns the counters of a guest that is up, without waiting for it.
 pub(super) fn report(guest: &Guest) -> Option<GuestStats> {
-    let Sample { process, disks, nics } = &guest.sample;
+    let Sample { process, disks, nics, .. } = &guest.sample;
     let (process, sampled_uptime) = lock(process).filter(|_| !guest.has_ended())?;
     let (disks, nics) = (lock(disks).clone(), lock(nics).clone());
     Some(GuestStats {
         uptime: process.uptime(),
         sampled_uptime,
         cpu: process.cpu,
+        cpu_wait: process.cpu_wait,
         resident_bytes: process.resident_bytes,
         disks,
         nics,
@@ -47,7 +53,31 @@ pub(super) async fn watch(guest: Arc<Guest>) {
     tokio::select! {
         () = guest.ended() => {}
         () = watch_host(&guest) => {}
-        () = block::watch(&guest, PERIOD, |disks| *lock(&guest.sample.disks) = disks) => {}
+        () = async {
+            find_vcpu_threads(&guest).await;
+            block::watch(&guest, PERIOD, |disks| *lock(&guest.sample.disks) = disks).await;
+        } => {}
+    }
+}
+
+/// Asks QEMU for its vCPU threads, which do not change while it runs.
+async fn find_vcpu_threads(guest: &Guest) {
+    let mut silence_pause = block::SILENCE_PAUSE;
+    while let Some(client) = guest.qmp().await {
+        match client.run(command::query_cpus()).await {
+            Ok(cpus) => {
+                let threads = BTreeSet::from_iter(cpus.iter().map(|cpu| cpu.thread_id));
+                *lock(&guest.sample.vcpu_threads) = Vec::from_iter(threads);
+                return;
+            }
+            Err(QmpError::Silent { .. }) => {
+                block::wait_for_life(&client, silence_pause).await;
+                silence_pause = silence_pause.saturating_mul(block::SILENCE_FACTOR);
+            }
+            Err(error) => tracing::debug!(guest = %guest.instance, %error, "cannot list the vCPU threads"),
+        }
+        drop(client);
+        sleep(PERIOD).await;
     }
 }
 
@@ -58,10 +88,11 @@ async fn watch_host(guest: &Guest) {
     let (mut qemu, mut known_taps) = (None, Vec::new());
     loop {
         tasks::pass();
-        let mut usage = qemu.as_ref().and_then(procfs::process_usage);
+        let threads = lock(&guest.sample.vcpu_threads).clone();
+        let mut usage = qemu.as_ref().and_then(|qemu| procfs::process_usage(qemu, &threads));
         if usage.is_none() {
             qemu = find(guest).await;
-            usage = qemu.as_ref().and_then(procfs::process_usage);
+            usage = qemu.as_ref().and_then(|qemu| procfs::process_usage(qemu, &threads));
         }
         let taps = taps(guest);
         // The kernel reuses names, so a shared reading from before a tap was known may describe another device.

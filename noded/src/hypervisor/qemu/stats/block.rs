@@ -22,8 +22,8 @@ use crate::{
 ///
 /// Unanswered queries stay in QEMU's queue. With eight commands in it, QEMU stops reading its socket, and then not even the
 /// out-of-band command that frees it from a dead replica gets through. So a long hang must see only a few queries.
-const SILENCE_PAUSE: Duration = Duration::from_secs(60);
-const SILENCE_FACTOR: u32 = 8;
+pub(super) const SILENCE_PAUSE: Duration = Duration::from_secs(60);
+pub(super) const SILENCE_FACTOR: u32 = 8;
 
 /// Passes a sample to `store` once in each period, until the guest has ended.
 pub(super) async fn watch(guest: &Guest, period: Duration, store: impl Fn(Vec<DiskStats>)) {
@@ -50,7 +50,7 @@ pub(super) async fn watch(guest: &Guest, period: Duration, store: impl Fn(Vec<Di
 }
 
 /// Waits until QEMU sends an event or closes the connection, for at most `limit`.
-async fn wait_for_life(client: &Qmp, limit: Duration) {
+pub(super) async fn wait_for_life(client: &Qmp, limit: Duration) {
     let mut events = client.events();
     tokio::select! {
         _ = events.recv() => {}
