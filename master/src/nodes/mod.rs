@@ -10,6 +10,7 @@
 //! | `phase_timeout`, `inactive_scripts` | the timeout of a hook phase, and detection of scripts that never run |
 //! | `agent`, `command`, `console`, `address` | the other calls |
 //! | `watch`, `facts` | background tasks: receiving the node's state, sending the cluster's facts |
+//! | `load` | the verdict on the load in a node's report |
 //! | `epoch`, `stale_master` | detection of a newer master or of lost commits |
 //! | `error`, `limits`, `read_to_end` | errors, timeouts, and draining of response streams |
 //!
@@ -34,6 +35,7 @@ pub(crate) mod images;
 pub(crate) mod inactive_scripts;
 mod limits;
 mod link;
+pub(crate) mod load;
 mod paced_channel;
 mod phase_timeout;
 mod pools;
