@@ -100,6 +100,7 @@ impl Value {
         match self {
             Value::Text(text) => Yaml::text(text),
             Value::Number(number) => Yaml::number(*number),
+            Value::Structured(Json::Number(number)) => Yaml::Scalar(number.to_string()),
             Value::Bool(truth) => Yaml::bool(*truth),
             Value::List(items) => Yaml::texts(items),
             Value::Absent | Value::Unknown => Yaml::text_or_null(""),
@@ -131,7 +132,10 @@ impl Value {
 
     /// Whether columns of it stand on the right.
     pub(super) fn on_the_right(&self) -> bool {
-        matches!(self, Value::Number(_) | Value::Size(_) | Value::Span(_))
+        matches!(
+            self,
+            Value::Number(_) | Value::Size(_) | Value::Span(_) | Value::Structured(Json::Number(_))
+        )
     }
 }
 

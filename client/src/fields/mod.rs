@@ -11,6 +11,7 @@
 mod devices;
 mod field;
 mod instance;
+mod load;
 mod node;
 mod params;
 mod recovery;
@@ -21,6 +22,7 @@ mod usage;
 
 pub use field::{Context, Field, Kind};
 pub use instance::{admin_state, hypervisor, is_running, vnc_address, vnc_display};
+pub use load::{PRESSURES, Pressure, cpu_use, cpu_wait, is_starved, load_average, percent};
 pub use node::{disk_space, is_vm_capable, node_fields, node_report, node_role};
 pub use params::{all_settings, param_json};
 pub use recovery::{

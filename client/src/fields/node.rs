@@ -5,7 +5,7 @@ use std::{sync::LazyLock, time::Duration};
 use muster_proto::v1::{CopyState, DiskSpace, HostFacts, NodeInfo, NodeState, RunState};
 use serde_json::{Value as Json, json};
 
-use super::{Field, Kind};
+use super::{Field, Kind, load};
 use crate::words::short_digest;
 
 type NodeField = Field<NodeInfo>;
@@ -13,8 +13,12 @@ type NodeField = Field<NodeInfo>;
 /// A copy that is further behind has not just missed the last moment.
 const COPY_BEHIND_MAX: u64 = 100;
 
-static FIELDS: LazyLock<Vec<NodeField>> =
-    LazyLock::new(|| [identity(), resources(), status(), facts(), derived()].into_iter().flatten().collect());
+static FIELDS: LazyLock<Vec<NodeField>> = LazyLock::new(|| {
+    [identity(), resources(), load::node_fields(), status(), facts(), derived()]
+        .into_iter()
+        .flatten()
+        .collect()
+});
 
 /// Returns all fields of nodes.
 pub fn node_fields() -> &'static [Field<NodeInfo>] {
@@ -28,7 +32,7 @@ fn identity() -> Vec<NodeField> {
             "state",
             "State",
             Kind::Text,
-            "online, drained, offline, silent or incompatible",
+            "online, drained, offline, silent (unreachable) or incompatible",
             |node| json!(state(node)),
         ),
         NodeField::new("pip", "PrimaryIP", Kind::Text, "Address for traffic between nodes", |node| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use muster_proto::v1::{GuestDiskStats, GuestNicStats, GuestStats, InstanceInfo};
 use serde_json::{Value as Json, json};
 
-use super::{Kind, field::InstanceField as Field, instance::is_unreported};
+use super::{Kind, field::InstanceField as Field, instance::is_unreported, load};
 
 const MIB: u64 = 1 << 20;
 
@@ -77,7 +77,7 @@ pub(super) fn fields() -> Vec<Field> {
             total_mib(nic_stats(it).map(|(_, nic)| nic.sent_bytes))
         }),
     ];
-    fields.into_iter().map(|field| field.unknown_if(is_unreported)).collect()
+    fields.into_iter().map(|field| field.unknown_if(is_unreported)).chain(load::instance_fields()).collect()
 }
 
 #[cfg(test)]

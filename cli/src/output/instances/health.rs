@@ -1,6 +1,6 @@
 //! The parts of `gnt-instance info` that change while a guest runs: the cause of a pause, restarts and resource use.
 
-use muster_client::fields::{self as shared, byte_count};
+use muster_client::fields::{self as shared, byte_count, percent};
 use muster_proto::v1::{GuestStats, InstanceInfo, RestartInfo};
 use serde_json::{Value as Json, json};
 
@@ -59,7 +59,13 @@ pub(in crate::output) fn resource_use(instance: &InstanceInfo) -> Option<(&'stat
         let sent = amount(nic.sent_bytes, nic.sent_packets, "packet");
         (format!("nic/{index}"), format!("received {received}, sent {sent}"))
     });
-    let entries = process.into_iter().map(|(key, text)| (key.to_owned(), text)).chain(disks).chain(nics);
+    let verdict = if shared::is_starved(instance) { ", starved" } else { "" };
+    let load = [
+        shared::cpu_use(instance).map(|used| ("CPU use", format!("{}%", percent(used)))),
+        shared::cpu_wait(instance).map(|wait| ("CPU wait", format!("{}%{verdict}", percent(wait)))),
+    ];
+    let process = process.into_iter().chain(load.into_iter().flatten());
+    let entries = process.map(|(key, text)| (key.to_owned(), text)).chain(disks).chain(nics);
     Some(("Resource use", Yaml::map(entries.map(|(key, text)| (key, Yaml::text(&text))))))
 }
 
@@ -115,6 +121,10 @@ fn stats_json(instance: &InstanceInfo, stats: &GuestStats) -> Json {
     json!({
         "uptime": seconds(stats.uptime_ms),
         "cpu_time": seconds(stats.cpu_ms),
+        "cpu_wait_time": stats.cpu_wait_ms.map(seconds),
+        "cpu_use": shared::cpu_use(instance).map(percent),
+        "cpu_wait": shared::cpu_wait(instance).map(percent),
+        "starved": shared::cpu_wait(instance).map(|_| shared::is_starved(instance)),
         "resident_bytes": stats.resident_bytes,
         "disks": disks.collect::<Vec<_>>(),
         "nics": nics.collect::<Vec<_>>(),
@@ -199,6 +209,7 @@ Automatic restarts:
             resident_bytes: 1 << 30,
             disks: vec![disk],
             nics: vec![],
+            ..GuestStats::default()
         };
         let (text, json) = shown(&with_guest(RunningGuest { stats: Some(stats), ..Default::default() }));
         let expected = "\
