@@ -93,6 +93,9 @@ pub(crate) struct BalanceFlags {
     /// Only mend overfull nodes, N+1 and broken rules
     #[arg(long)]
     pub(crate) only_violations: bool,
+    /// Also even out the measured CPU load of the last 15 minutes
+    #[arg(long, conflicts_with_all = ["from", "only_violations"])]
+    pub(crate) load: bool,
     /// Send at most this much disk space and memory over the network, for example 500G
     #[arg(long, value_name = "SIZE", value_parser = size_or_zero, allow_hyphen_values = true)]
     pub(crate) max_copied: Option<u64>,

@@ -80,6 +80,7 @@ pub(super) async fn balance(connection: &ConnectionFlags, flags: BalanceFlags) -
         group: flags.source.node_group.clone(),
         seed: flags.seed,
         with_end_state: flags.state_out.is_some(),
+        weigh_load: flags.load,
     };
     let (plan, master) = match &flags.source.from {
         Some(_) if flags.operation.submit => {
@@ -97,6 +98,9 @@ pub(super) async fn balance(connection: &ConnectionFlags, flags: BalanceFlags) -
             (searched(master.placement().plan_balance(request)).await?, Some(master))
         }
     };
+    if flags.load {
+        muster_client::balance::ensure_load_weighed(&plan).map_err(|why| Failure::Refused(why.to_owned()))?;
+    }
     flags.plan_out.iter().try_for_each(|path| write_file(path, &render::plan_file(&plan)))?;
     flags.state_out.iter().try_for_each(|path| write_file(path, &plan.end_state))?;
     let operation = &flags.operation;

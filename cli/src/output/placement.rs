@@ -1,6 +1,6 @@
 //! Balancing plans and capacity, as text and as JSON.
 
-use muster_client::balance::is_migration;
+use muster_client::{balance::is_migration, fields::percent};
 use muster_core::text::{counted, size, visible};
 use muster_proto::v1::{BalancePlan, BalanceStep, Capacity};
 use serde_json::{Value as Json, json};
@@ -68,10 +68,14 @@ pub(crate) fn plan_text(plan: &BalancePlan) -> String {
         plan.remaining.iter().take(REMAINING_SHOWN).map(|problem| format!("  {}\n", visible(problem))),
     );
     text.extend((plan.remaining.len() > REMAINING_SHOWN).then_some("  ...\n"));
+    text.extend(plan.peak_load.map(|peak| {
+        let (before, after) = (percent(peak.before_permille), percent(peak.after_permille));
+        format!("CPU demand on the busiest node: {before}% -> {after}%\n")
+    }));
     text + &notes(&plan.warnings)
 }
 
-/// Lists what kept the placement scripts from answering, which qualifies the result.
+/// Lists what qualifies the result, such as a failed placement script.
 fn notes(warnings: &[String]) -> String {
     warnings.iter().map(|warning| format!("Note: {}\n", visible(warning))).collect()
 }
@@ -88,6 +92,8 @@ pub(crate) fn plan_json(plan: &BalancePlan) -> Json {
         "steps": Vec::from_iter(plan.steps.iter().map(step)), "copied_mib": copied_mib(plan, true) + copied_mib(plan, false),
         "score_before": plan.score_before, "score_after": plan.score_after, "violations_before": plan.violations_before,
         "violations_after": plan.violations_after, "remaining": plan.remaining, "warnings": plan.warnings,
+        "peak_load_before": plan.peak_load.map(|peak| percent(peak.before_permille)),
+        "peak_load_after": plan.peak_load.map(|peak| percent(peak.after_permille)),
     })
 }
 

@@ -1,5 +1,6 @@
 //! The service for balancing and capacity planning. Its searches run on a thread of their own, over a snapshot.
 
+mod measured;
 mod scripts;
 
 use std::{collections::BTreeSet, sync::Arc};
@@ -50,9 +51,16 @@ async fn balance(
     user: String,
     request: v1::PlanBalanceRequest,
 ) -> Result<v1::BalancePlan, Status> {
-    let ((model, cluster), options) = (snapshot(&term).await?, BalanceOptions::from(&request));
+    let ((mut model, cluster), options) = (snapshot(&term).await?, BalanceOptions::from(&request));
     let (scripts, mut warnings) =
         (Scripts { handle: &term.handle, cluster: &cluster, user: &user }, Vec::new());
+    if request.weigh_load {
+        let (nodes, cluster, group) = (term.handle.nodes.clone(), cluster.clone(), options.group.clone());
+        (warnings, model) =
+            compute(move || Ok((measured::weigh(&mut model, &nodes, &cluster, group.as_deref())?, model)))
+                .await?;
+    }
+    let before_permille = model.peak_load_permille();
     let (mut plan, mut model) = search(model, options.clone()).await?;
     if !plan.moves.is_empty() && scripts.exist(&mut warnings).await? {
         let moved = BTreeSet::from_iter(plan.moves.iter().map(|step| step.instance.clone()));
@@ -66,7 +74,11 @@ async fn balance(
     }
     let more = warnings.split_off(warnings.len().min(WARNINGS_MAX)).len();
     warnings.extend((more > 0).then(|| format!("and {more} more")));
-    compute(move || Ok(v1::BalancePlan { warnings, ..balance_plan(plan, request.with_end_state) })).await
+    let peak_load = request
+        .weigh_load
+        .then(|| v1::PeakLoad { before_permille, after_permille: plan.end.peak_load_permille() });
+    compute(move || Ok(v1::BalancePlan { warnings, peak_load, ..balance_plan(plan, request.with_end_state) }))
+        .await
 }
 
 async fn capacity(

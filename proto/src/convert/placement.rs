@@ -89,6 +89,7 @@ impl From<&v1::PlanBalanceRequest> for BalanceOptions {
             group,
             seed,
             with_end_state: _,
+            weigh_load: _,
         } = wire.clone();
         BalanceOptions { only_violations, max_copied_mib, max_steps, group, seed }
     }
@@ -117,6 +118,7 @@ pub fn balance_plan(plan: BalancePlan, with_end_state: bool) -> v1::BalancePlan 
             .map(|it| format!("{} {}", it.object, it.text))
             .collect(),
         warnings: Vec::new(),
+        peak_load: None,
         end_state: if with_end_state { text::write(&plan.end) } else { String::new() },
     }
 }

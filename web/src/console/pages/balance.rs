@@ -2,7 +2,8 @@
 
 use maud::{Markup, html};
 use muster_client::{
-    balance::is_migration,
+    balance::{ensure_load_weighed, is_migration},
+    fields::percent,
     words::text::{counted, size},
 };
 use muster_host::wall_clock_ms;
@@ -31,7 +32,11 @@ fn request(visit: &PageRequest) -> Result<PlanBalanceRequest, Refusal> {
     if !(1..=STEPS_MAX).contains(&steps) {
         return Err(Refusal::bad(format!("max_steps is {steps}; it must be from 1 to {STEPS_MAX}")));
     }
+    if visit.switch("load") && visit.switch("only_violations") {
+        return Err(Refusal::bad("a plan that only mends violations cannot weigh load: choose one option"));
+    }
     Ok(PlanBalanceRequest {
+        weigh_load: visit.switch("load"),
         only_violations: visit.switch("only_violations"),
         max_copied_mib: visit.size("max_copied")?,
         max_steps: Some(steps),
@@ -54,6 +59,7 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
             label { "Step limit" input name="max_steps" value=(visit.value("max_steps")) placeholder=(STEPS_DEFAULT) size="4" inputmode="numeric"; }
             label { "Copy limit" input name="max_copied" value=(visit.value("max_copied")) placeholder="none" title="Such as 500G" size="5"; }
             label .switch { input type="checkbox" name="only_violations" value="yes" checked[visit.switch("only_violations")]; "Only mend violations" }
+            label .switch { input type="checkbox" name="load" value="yes" checked[visit.switch("load")]; "Weigh measured load" }
             button { "Preview" }
         }
     };
@@ -68,6 +74,11 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
 }
 
 fn preview(visit: &PageRequest, Plan { id, moves }: &Plan) -> Markup {
+    if visit.switch("load")
+        && let Err(why) = ensure_load_weighed(moves)
+    {
+        return error(why);
+    }
     let steps = &moves.steps;
     html! {
         @if steps.is_empty() { p .notice { "No move is worth making within these limits." } } @else {
@@ -75,11 +86,14 @@ fn preview(visit: &PageRequest, Plan { id, moves }: &Plan) -> Markup {
                 div { b { (counted(steps.len(), "step")) } br; (size(steps.iter().map(|it| it.copied_mib).sum())) " to copy" }
                 div { b { (format!("{:.2} → {:.2}", moves.score_before, moves.score_after)) } br; "score; lower is better" }
                 div { b { (moves.violations_before) " → " (moves.violations_after) } br; "violations" }
+                @if let Some(peak) = moves.peak_load {
+                    div { b { (percent(peak.before_permille)) "% → " (percent(peak.after_permille)) "%" } br; "CPU demand on the busiest node" }
+                }
             }
             (table(["Instance", "Action", "From", "To", "To copy", "Stage"], steps.iter().map(row)))
         }
         @if !moves.warnings.is_empty() {
-            h2 { "Placement scripts" }
+            h2 { "Notes" }
             ul .findings { @for warning in &moves.warnings { li { (message(warning)) } } }
         }
         @if !moves.remaining.is_empty() {
