@@ -4,6 +4,8 @@ mod answer;
 mod auth;
 mod certificate;
 mod console;
+mod deadline;
+mod graphs;
 mod listener;
 mod login;
 mod metrics;
@@ -84,9 +86,11 @@ async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let mut reloader = Reloader::open(arguments.config.clone(), config.clone(), log)?;
     let (logins, settings) = (reloader.logins.clone(), reloader.current.subscribe());
     tokio::spawn(Reloads::listen()?.serve(move || reloader.reload()));
+    graphs::open(&config.state_dir);
     let connection = Connection { master: config.master, cert: config.cert, key: config.key, ca: config.ca };
     let connect = async || {
         let master = Master::connect(connection.clone()).await?;
+        graphs::sample_nodes(master.clone());
         Ok(Arc::new(Site::new(master, logins.clone(), settings.clone())))
     };
     let handler = watch::Sender::new(handler_from(connect().await)?);

@@ -1,4 +1,4 @@
-//! An instance's resource use: its graphs and its counters.
+//! The resource use of an instance or a node: graphs and counters.
 
 use std::time::Instant;
 
@@ -8,15 +8,19 @@ use muster_client::{
     words::text::duration,
 };
 use muster_host::{lock, wall_clock_ms};
-use muster_proto::v1::InstanceInfo;
+use muster_proto::v1::{InstanceInfo, NodeInfo};
 
-use crate::console::{
-    data::history::{Metric, Span},
-    request::PageRequest,
-    ui::{
-        graph::{Graph, Series},
-        section,
+use crate::{
+    console::{
+        data::history::Metric,
+        request::PageRequest,
+        ui::{
+            Severity, badge,
+            graph::{Graph, Series},
+            section,
+        },
     },
+    graphs::{self, Span, node_values},
 };
 
 /// The least top of a scale of byte rates, so that noise stays flat.
@@ -24,7 +28,7 @@ const RATE_SCALE_MIN: u64 = 16 << 10;
 
 /// Formats thousandths as a percentage.
 pub(super) fn load(thousandths: u64) -> String {
-    format!("{}%", (thousandths + 5) / 10)
+    format!("{}%", thousandths.saturating_add(5) / 10)
 }
 
 /// Formats the uptime, in whole minutes after the first.
@@ -33,28 +37,87 @@ pub(super) fn uptime(instance: &InstanceInfo) -> Option<String> {
     Some(if ms < 60_000 { "< 1 min".to_owned() } else { duration(ms - ms % 60_000) })
 }
 
-pub(super) fn render(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
-    let span = if visit.value("span") == "day" { Span::Day } else { Span::Hour };
-    let graphs = graphs(visit, instance, span);
-    let has_points = graphs[0].series[0].points.iter().any(Option::is_some);
-    let spans = html! {
-        @for (own, name) in [(Span::Hour, "hour"), (Span::Day, "day")] {
-            a .choice href={ "?span=" (name) } aria-current=[(own == span).then_some("true")] { "Last " (name) }
-        }
-    };
-    let content = html! {
-        @if has_points { div .graphs { @for graph in &graphs { (graph.render()) } } }
-        @else { p .more { "No data for this period. Graphs begin about a minute after a QEMU guest or muster-web starts." } }
-        (totals(instance))
-    };
-    section("Resource use", spans, content)
+/// Renders a guest's wait for a CPU, marked if it is starved.
+pub(super) fn cpu_wait(instance: &InstanceInfo) -> Option<Markup> {
+    let wait = load(fields::cpu_wait(instance)?.into());
+    Some(html! { (wait) @if fields::is_starved(instance) { " " (badge(Severity::Warning, "starved")) } })
 }
 
-fn graphs(visit: &PageRequest, instance: &InstanceInfo, span: Span) -> [Graph; 4] {
+fn chosen_span(visit: &PageRequest) -> Span {
+    Span::ALL.into_iter().find(|span| span.name == visit.value("span")).unwrap_or(Span::HOUR)
+}
+
+fn span_links(chosen: Span) -> Markup {
+    html! {
+        @for span in Span::ALL {
+            a .choice href={ "?span=" (span.name) } aria-current=[(span == chosen).then_some("true")] { "Last " (span.name) }
+        }
+    }
+}
+
+fn plots(graphs: &[Graph], object: &str) -> Markup {
+    let has_points = graphs.iter().flat_map(|it| &it.series).flat_map(|it| &it.points).any(Option::is_some);
+    html! {
+        @if has_points { div .graphs { @for graph in graphs { (graph.render()) } } }
+        @else { p .more { "No data for this period. Graphs begin about a minute after " (object) " or muster-web starts." } }
+    }
+}
+
+pub(super) fn render(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+    let span = chosen_span(visit);
+    let content = html! {
+        @if let Some(wait) = fields::cpu_wait(instance).filter(|_| fields::is_starved(instance)) {
+            p .error { "Starved: its vCPUs spend " (load(wait.into())) " of the time waiting for a CPU of the node." }
+        }
+        (plots(&guest_graphs(visit, instance, span), "a QEMU guest"))
+        (totals(instance))
+    };
+    section("Resource use", span_links(span), content)
+}
+
+pub(super) fn render_node(visit: &PageRequest, node: &NodeInfo) -> Markup {
+    let span = chosen_span(visit);
+    let content = html! {
+        (plots(&node_graphs(node, span), "a node"))
+        @if node.load.is_some_and(|it| it.simulated) { p .more { "With the fake hypervisor, load and pressure are simulated." } }
+    };
+    section("Resource use", span_links(span), content)
+}
+
+fn node_graphs(node: &NodeInfo, span: Span) -> [Graph; 4] {
+    let (end_ms, current) = (wall_clock_ms(), node_values(node).unwrap_or_default());
+    let points = lock(&graphs::NODES).points(end_ms, &node.uuid, span);
+    let labels = ["used", "tasks", "used", "CPU", "memory", "I/O"];
+    let [cpu, average, memory, pressures @ ..]: [Series; 6] = std::array::from_fn(|column| Series {
+        label: labels[column],
+        points: points.iter().map(|values| values[column]).collect(),
+        current: current[column],
+    });
+    let graph = |title, series, format: fn(u64) -> String, scale_min| Graph {
+        title,
+        series,
+        format,
+        scale_min,
+        end_ms,
+        step_ms: span.step_ms,
+    };
+    let (cpus, total_mib) = node.state.as_ref().map_or((1, 1), |it| (it.cpus, it.memory_total_mib));
+    let tenths = |milli| format!("{}.{}", (milli + 50) / 1000, (milli + 50) / 100 % 10);
+    [
+        graph("CPU", vec![cpu], load, 1000),
+        graph("Memory", vec![memory], |mib| byte_count(mib.saturating_mul(1 << 20)), total_mib),
+        graph("Pressure", pressures.into(), load, 1000),
+        graph("Load average", vec![average], tenths, u64::from(cpus) * 1000),
+    ]
+}
+
+fn guest_graphs(visit: &PageRequest, instance: &InstanceInfo, span: Span) -> [Graph; 4] {
+    let end_ms = wall_clock_ms();
+    let points = lock(&graphs::GUESTS).points(end_ms, &instance.uuid, span);
     let (history, now) = (lock(&visit.data.shared.history), Instant::now());
     let series = |&(label, metric): &(&'static str, Metric)| Series {
         label,
-        points: history.series(now, &instance.uuid, span, metric),
+        points: points.iter().map(|values| metric.of(*values)).collect(),
         current: history.latest(now, instance, metric),
     };
     let graph = |title, metrics: &[_], format: fn(u64) -> String, scale_min| Graph {
@@ -62,12 +125,12 @@ fn graphs(visit: &PageRequest, instance: &InstanceInfo, span: Span) -> [Graph; 4
         series: metrics.iter().map(series).collect(),
         format,
         scale_min,
-        end_ms: wall_clock_ms(),
-        step_ms: span.step().as_secs() * 1000,
+        end_ms,
+        step_ms: span.step_ms,
     };
     let rate = |bytes| format!("{}/s", byte_count(bytes));
     [
-        graph("CPU", &[("load", Metric::Cpu)], load, 1000),
+        graph("CPU", &[("used", Metric::CpuUsed), ("waiting", Metric::CpuWait)], load, 1000),
         graph("Memory", &[("resident", Metric::Memory)], byte_count, instance.memory_mib << 20),
         graph("Disk", &[("read", Metric::DiskRead), ("write", Metric::DiskWritten)], rate, RATE_SCALE_MIN),
         graph("Network", &[("in", Metric::Received), ("out", Metric::Sent)], rate, RATE_SCALE_MIN),
@@ -81,6 +144,7 @@ fn totals(instance: &InstanceInfo) -> Markup {
     html! {
         p .more {
             "Since its start on this node: " (duration(stats.cpu_ms)) " of CPU time"
+            @if let Some(ms) = stats.cpu_wait_ms { ", " (duration(ms)) " of waiting for a CPU" }
             (traffic(disks, ["read", "written"])) (traffic(nics, ["received", "sent"])) "."
             @if stats.nics.len() < instance.nics.len() { " The traffic of user-mode NICs is not counted." }
         }

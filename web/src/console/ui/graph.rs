@@ -5,6 +5,7 @@ use muster_client::words::text::rfc3339;
 
 /// The height of the plot in its own coordinates, in which a point is one unit wide.
 const HEIGHT: u64 = 1000;
+const DATED_STEP_MS: u64 = 3_600_000;
 
 /// One line of a graph.
 pub(crate) struct Series {
@@ -14,7 +15,7 @@ pub(crate) struct Series {
     pub(crate) current: Option<u64>,
 }
 
-/// A graph of one or two series with the same unit and times.
+/// A graph of up to three series with the same unit and times.
 pub(crate) struct Graph {
     pub(crate) title: &'static str,
     pub(crate) series: Vec<Series>,
@@ -37,7 +38,11 @@ impl Graph {
                 figcaption {
                     b { (self.title) }
                     @for (index, series) in self.series.iter().enumerate() {
-                        span class={ "key line" (index) } { (series.label) @if let Some(now) = series.current { " " ((self.format)(now)) } }
+                        span class={ "key line" (index) } {
+                            (series.label)
+                            @if let Some(now) = series.current { " " ((self.format)(now)) }
+                            @else if series.points.iter().all(Option::is_none) { " unknown" }
+                        }
                     }
                 }
                 div .scale { @for value in [top, top / 2] { span { ((self.format)(value)) } } span { "0" } }
@@ -63,17 +68,18 @@ impl Graph {
         }
     }
 
-    /// Formats the time of day of a point.
+    /// Formats the time at which a point begins, with its date in a graph of several days.
     fn time(&self, steps_ago: usize) -> String {
-        let ago_ms = self.step_ms * u64::try_from(steps_ago).unwrap_or_default();
-        rfc3339(self.end_ms.saturating_sub(ago_ms)).get(11..16).unwrap_or_default().to_owned()
+        let slot = (self.end_ms / self.step_ms).saturating_sub(u64::try_from(steps_ago).unwrap_or_default());
+        let start = if self.step_ms >= DATED_STEP_MS { 5 } else { 11 };
+        rfc3339(slot * self.step_ms).get(start..16).unwrap_or_default().replace('T', " ")
     }
 }
 
 /// Draws a line that is interrupted at gaps. A point between two gaps is a dot.
 fn path(points: &[Option<u64>], top: u64) -> String {
     let command = |(x, point): (usize, &Option<u64>)| {
-        let y = HEIGHT - (*point)? * HEIGHT / top;
+        let y = u128::from(top - (*point)?) * u128::from(HEIGHT) / u128::from(top);
         Some(if x > 0 && points[x - 1].is_some() { format!("L{x} {y}") } else { format!("M{x} {y}h.01") })
     };
     points.iter().enumerate().filter_map(command).collect()
