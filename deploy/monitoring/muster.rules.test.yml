@@ -220,3 +220,33 @@ tests:
             exp_annotations:
               summary: "The task recovery of a master daemon is stalled"
               description: "Read the daemon's log, and run: gnt-cluster verify"
+
+  - name: MusterNodeOverloaded follows the master's verdict
+    interval: 1m
+    input_series:
+      - series: 'muster_node_overloaded{node="node1"}'
+        values: 0x4 1x10
+    alert_rule_test:
+      - { alertname: MusterNodeOverloaded, eval_time: 4m, exp_alerts: [] }
+      - alertname: MusterNodeOverloaded
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, node: node1 }
+            exp_annotations:
+              summary: "Node node1 is overloaded"
+              description: "Run: gnt-cluster verify"
+
+  - name: MusterGuestStarved follows the master's verdict
+    interval: 1m
+    input_series:
+      - series: 'muster_guest_starved{guest="web1", node="node1"}'
+        values: 0x4 1x10
+    alert_rule_test:
+      - { alertname: MusterGuestStarved, eval_time: 4m, exp_alerts: [] }
+      - alertname: MusterGuestStarved
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, guest: web1, node: node1 }
+            exp_annotations:
+              summary: "web1 is starved of CPU time on node1"
+              description: "Run: gnt-cluster balance --load"

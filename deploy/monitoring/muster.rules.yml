@@ -152,3 +152,17 @@ groups:
         annotations:
           summary: "The task {{ $labels.task }} of a {{ $labels.daemon }} daemon is stalled"
           description: "Read the daemon's log, and run: gnt-cluster verify"
+      - alert: MusterNodeOverloaded
+        expr: muster_node_overloaded > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node }} is overloaded"
+          description: "Run: gnt-cluster verify"
+      - alert: MusterGuestStarved
+        expr: muster_guest_starved > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.guest }} is starved of CPU time on {{ $labels.node }}"
+          description: "Run: gnt-cluster balance --load"

@@ -2,6 +2,8 @@
 
 mod backups;
 mod guests;
+mod load;
+mod problems;
 mod recovery;
 mod tasks;
 
@@ -93,12 +95,14 @@ pub(crate) async fn page(master: &Master) -> Result<String, Refusal> {
     let degraded = instances.iter().filter(|instance| instance.degraded).count();
     page.gauge("instances_degraded", "Number of instances with an out-of-sync disk replica.", degraded);
     guests::add(&mut page, &instances);
+    problems::add(&mut page, master).await?;
     if cluster.caller_confined {
         return Ok(page.0);
     }
     let nodes = ask_master(master, nodes).await?.nodes;
     of_cluster(&mut page, &cluster, &ask_master(master, queue).await?);
     of_nodes(&mut page, &nodes);
+    load::add(&mut page, &nodes);
     recovery::add(&mut page, &cluster, &nodes, &instances);
     backups::add(&mut page, master).await?;
     let counted = ask_master(master, counted).await?;
@@ -211,4 +215,8 @@ fn histograms(page: &mut Page, counted: &GetMetricsResponse) {
 
 fn seconds(ms: u64) -> String {
     format!("{}.{:03}", ms / 1000, ms % 1000)
+}
+
+fn ratio(permille: u32) -> f64 {
+    f64::from(permille) / 1000.0
 }

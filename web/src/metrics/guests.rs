@@ -2,10 +2,12 @@
 
 use std::fmt::Display;
 
-use muster_client::fields::{PAUSE_CAUSES, disk_stats, nic_stats, pause_cause, restart_attempts, stats};
+use muster_client::fields::{
+    PAUSE_CAUSES, cpu_wait, disk_stats, is_starved, nic_stats, pause_cause, restart_attempts, stats,
+};
 use muster_proto::v1::{GuestDiskStats, GuestNicStats, InstanceInfo};
 
-use super::{Page, seconds};
+use super::{Page, ratio, seconds};
 
 /// The name of a counter of devices, its help text, and its value.
 type Counter<T> = (&'static str, &'static str, fn(&T) -> u64);
@@ -62,6 +64,14 @@ fn of_processes(page: &mut Page, instances: &[InstanceInfo]) {
     of_guests(page, uptime, instances, |it| Some(seconds(stats(it)?.uptime_ms)));
     let cpu = ["guest_cpu_seconds_total", "counter", "CPU time that the guest's process has used."];
     of_guests(page, cpu, instances, |it| Some(seconds(stats(it)?.cpu_ms)));
+    let waited =
+        ["guest_cpu_wait_seconds_total", "counter", "Time that the guest's vCPUs have waited for a CPU."];
+    of_guests(page, waited, instances, |it| stats(it)?.cpu_wait_ms.map(seconds));
+    let wait =
+        ["guest_cpu_wait_ratio", "gauge", "Share of time that the average vCPU waited, over a minute."];
+    of_guests(page, wait, instances, |it| cpu_wait(it).map(ratio));
+    let starved = ["guest_starved", "gauge", "Whether the guest's wait for a CPU has been high for minutes."];
+    of_guests(page, starved, instances, |it| cpu_wait(it).map(|_| u8::from(is_starved(it))));
     let resident = ["guest_resident_memory_bytes", "gauge", "Memory of the node that the guest occupies."];
     of_guests(page, resident, instances, |it| Some(stats(it)?.resident_bytes));
     let memory = ["guest_memory_bytes", "gauge", "Memory with which the guest was started."];
