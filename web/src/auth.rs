@@ -9,7 +9,10 @@ use std::{
 
 use http::StatusCode;
 use muster_client::{Master, ask};
-use muster_host::lock;
+use muster_host::{
+    lock,
+    web::{SESSION_PREFIX, TOKEN_PREFIX},
+};
 use muster_proto::{
     transport::{Forwarded, Role},
     v1::{
@@ -27,8 +30,6 @@ use crate::{
     users::Stamp,
 };
 
-pub(crate) const TOKEN_PREFIX: &str = "muster_";
-pub(crate) const SESSION_PREFIX: &str = "session_";
 const SECRET_DIGITS: usize = 64;
 /// Cached sessions of API clients. One that is evicted only logs in again.
 const API_SESSIONS_MAX: usize = 4096;

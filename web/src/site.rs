@@ -12,6 +12,7 @@ use http::{HeaderMap, Method, Request, Response, StatusCode, header, request::Pa
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
 use muster_client::{Master, ask};
+use muster_host::web::TOKEN_PREFIX;
 use muster_proto::{
     transport::Role,
     v1::{ListProjectsRequest, PasswordProof},
@@ -25,7 +26,7 @@ use tonic::Code;
 
 use crate::{
     answer::{Body, JSON, METRICS, Refusal, cut, refused, whole},
-    auth::{Authenticator, Credential, TOKEN_PREFIX, User, is_secret},
+    auth::{Authenticator, Credential, User, is_secret},
     console::{self, Console},
     login::Logins,
     metrics,

@@ -8,13 +8,13 @@ use std::{
 };
 
 use http::{HeaderMap, StatusCode, header};
-use muster_host::{hex_of, lock};
+use muster_host::{hex_of, lock, web::SESSION_PREFIX};
 use muster_proto::v1::LoginResponse;
 use rustls::crypto::ring;
 
 use crate::{
     answer::Refusal,
-    auth::{Credential, SESSION_PREFIX, is_secret},
+    auth::{Credential, is_secret},
     login::Logins,
     users::Stamp,
 };
