@@ -75,6 +75,7 @@ fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
             | Operation::TokenAdd(_)
             | Operation::OidcSet(_),
         ) => Some("projects and users"),
+        Some(Operation::InstanceModify(op)) => op.notes.as_ref().map(|_| "notes"),
         Some(Operation::BackupRemove(op)) => op.uuid.as_ref().map(|_| "uuid"),
         Some(
             Operation::ClusterInit(v1::ClusterInit { defaults: Some(defaults), .. })

@@ -128,7 +128,7 @@ pub(crate) struct NewInstance {
 #[derive(Debug, Clone, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
     ["memory", "vcpus", "ip", "network", "be", "hv", "os_params", "disks", "nics", "os", "disk_template", "pool", "offline", "online",
-        "os_parameters_private", "project"]
+        "os_parameters_private", "project", "notes"]
 ).args(CloudInitFlags::IDS))]
 pub(crate) struct InstanceChanges {
     /// The instances, one job each; a change of disks or NICs takes one instance
@@ -150,6 +150,9 @@ pub(crate) struct InstanceChanges {
     /// Move it to this project, with its snapshots and backups (admin only)
     #[arg(long, value_parser = super::project::name)]
     pub(crate) project: Option<ProjectName>,
+    /// Replace its notes, which may have several lines; an empty text removes them
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) notes: Option<String>,
     /// Move all disks to this storage pool, also while the instance runs
     #[arg(long, value_parser = values::pool)]
     pub(crate) pool: Option<PoolName>,

@@ -4,6 +4,7 @@ use muster_core::{
     devices::{DeviceChange, DeviceRef, DeviceSettings, DiskSettings, NicSettings, parse_indexed},
     disk_template::DiskTemplate,
     names::OsName,
+    notes::Notes,
     ops::{
         Change, CloneSource, Hotplug, ImportSource, InstanceAdd, InstanceModify, InstanceReinstall, IpChange,
     },
@@ -204,7 +205,10 @@ fn hotplug(given: &InstanceChanges) -> Hotplug {
 pub(super) fn modify(given: InstanceChanges) -> Result<Vec<InstanceModify>, Failure> {
     let first = given.names.first().expect("clap requires an instance");
     warn_of_conflicts_check(given.parameters.conflicts);
+    // Not in clap, whose error would print the refused control characters.
+    let notes = given.notes.as_deref().map(Notes::parse).transpose();
     let change = InstanceModify {
+        notes: notes.map_err(|why| Failure::Usage(format!("invalid --notes: {why}")))?,
         nics: nic_changes(&given)?,
         hotplug: hotplug(&given),
         hv: merged(&given.parameters.hv.hv)?,

@@ -54,6 +54,8 @@ pub(crate) fn yaml(instance: &InstanceRow, scope: Scope) -> Yaml {
     ]);
     let has_project = !["", "default"].contains(&instance.project.as_str());
     entries.extend(has_project.then(|| ("Project", Yaml::text(&instance.project))));
+    let lines = instance.notes.lines().map(Yaml::text);
+    entries.extend((!instance.notes.is_empty()).then(|| ("Instance notes", Yaml::list(lines))));
     let private = &instance.os_params_private;
     entries.extend((!private.is_empty()).then(|| ("Private OS parameters", Yaml::texts(private))));
     entries.extend(instance.cloud_init.as_ref().map(|seed| ("cloud-init", cloud_init(seed))));

@@ -27,12 +27,13 @@ pub(crate) const GANETI_DEFAULT: &[&str] = &["name", "hypervisor", "os", "pnode"
 /// The fields of `--json`.
 const MAIN: &str = "name uuid pnode snodes os status admin_state admin_up oper_state oper_ram memory vcpus disk_template \
     disk.count disk.sizes sda_size sdb_size ip mac network tags ctime age blocked hypervisor mtime serial_no pending \
-    disk.names nic.count nic.macs nic.ips custom_beparams custom_hvparams custom_osparams project";
+    disk.names nic.count nic.macs nic.ips custom_beparams custom_hvparams custom_osparams project notes";
 const ALIASES: &str = "be/memory be/maxmem be/vcpus oper_vcpus disk.size/0 disk.size/1 disk.uuids nic.ip/0 nic.network.name/0 nic.mac/0";
 
 /// The fields that Ganeti does not have.
 pub(crate) const OWN: &str = "memory network age blocked pending disk.ids oper_ips uptime cpu_time resident_memory \
-    disk_read disk_written net_received net_sent pause_cause restart_attempts recovery project";
+    cpu_use cpu_wait starved \
+    disk_read disk_written net_received net_sent pause_cause restart_attempts recovery project notes";
 
 /// The field for which the guests' agents must be asked.
 pub(crate) const AGENT_FIELD: &str = "oper_ips";

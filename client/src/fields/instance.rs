@@ -60,6 +60,7 @@ fn identity() -> Vec<Field> {
         Field::new("name", "Instance", Kind::Host, "Name of the instance", |it| json!(it.name)),
         Field::new("uuid", "UUID", Kind::Text, "UUID of the instance", |it| json!(it.uuid)),
         Field::new("project", "Project", Kind::Text, "Project to which it belongs", |it| json!(it.project)),
+        Field::new("notes", "Notes", Kind::Text, "Free text from its users", |it| json!(it.notes)),
         Field::new("os", "OS", Kind::Text, "OS definition, with its variant", |it| json!(it.os)),
         Field::new("hypervisor", "Hypervisor", Kind::Keyword, "kvm (QEMU) or fake", |it| {
             json!(hypervisor(&it.hypervisor))

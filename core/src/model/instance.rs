@@ -12,6 +12,7 @@ use crate::{
     disk_template::DiskTemplate,
     model::Snapshot,
     names::{InstanceName, NodeName, OsName},
+    notes::Notes,
     params::{BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides, PrivateOsParams},
     tags::Tags,
 };
@@ -212,6 +213,8 @@ pub struct Instance {
     pub snapshots: Vec<Arc<Snapshot>>,
     #[serde(default, skip_serializing_if = "Uuid::is_nil")]
     pub project: Uuid,
+    #[serde(default, skip_serializing_if = "Notes::is_empty")]
+    pub notes: Notes,
 }
 
 impl Instance {

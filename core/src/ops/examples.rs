@@ -195,6 +195,7 @@ fn instance(
         next_mirror_id,
         generation: 0,
         recovered_ms: Vec::new(),
+        notes: Default::default(),
         cloud_init: Default::default(),
         os_is_image: false,
         disks_active: false,

@@ -77,6 +77,9 @@ pub enum WireError {
         #[source]
         source: ParamError,
     },
+    /// Invalid notes of an instance.
+    #[error(transparent)]
+    Notes(muster_core::notes::NotesError),
 }
 
 impl WireError {

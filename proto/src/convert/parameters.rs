@@ -4,7 +4,7 @@ use muster_core::{
     devices::DeviceSettings,
     ops::Op,
     params::syntax,
-    text::{duration, size},
+    text::{counted, duration, size},
 };
 use serde_json::{Map, Value};
 
@@ -62,6 +62,10 @@ fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
         if let Some(Value::Array(items)) = fields.get(name) {
             fields.insert(name.to_owned(), items.len().into());
         }
+    }
+    // The audit trail keeps this text long after the notes were removed.
+    if let Some(Value::String(notes)) = fields.get_mut("notes").filter(|notes| *notes != "") {
+        *notes = format!("({})", counted(notes.lines().count(), "line"));
     }
     if fields.get("dns").and_then(Value::as_array).is_some_and(Vec::is_empty) {
         fields.insert("dns".to_owned(), "".into());

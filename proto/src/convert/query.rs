@@ -118,6 +118,8 @@ pub fn node_info(cluster: &Cluster, index: &InstancesByNode<'_>, node: &Node) ->
         committed: Some(committed(cluster, &node.name, primaries.iter().chain(&secondaries).copied()).into()),
         commit_limit: None,
         main_pool: None,
+        load: None,
+        starvation: Vec::new(),
         reserved_memory_mib: reserved_memory(cluster, secondaries.iter().copied()),
         mode: node.mode().map(|mode| mode.as_str().to_owned()).unwrap_or_default(),
     }
@@ -211,6 +213,7 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
     os_params.retain(|parameter| private.get(&parameter.name).is_none());
     v1::InstanceInfo {
         disks_active: instance.disks_active,
+        notes: instance.notes.as_str().to_owned(),
         ganeti_way_back: cluster.tracked(instance.uuid).map(|it| {
             it.way_back(instance).map_or_else(|why| format!("closed: {why}"), |_| "open".to_owned())
         }),

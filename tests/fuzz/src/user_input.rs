@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use muster_core::{duration::parse_ms, names::InstanceName, text::visible};
+use muster_core::{duration::parse_ms, names::InstanceName, notes::Notes, text::visible};
 use muster_host::UserFile;
 
 pub(crate) fn read(data: &[u8]) {
@@ -13,6 +13,10 @@ pub(crate) fn read(data: &[u8]) {
         let Ok(content) = line.content() else { continue };
         assert!(!content.is_empty() && content.trim() == content, "blanks are trimmed");
         assert!(parse_ms(content) != Ok(0), "a duration is above zero");
+        if let Ok(notes) = Notes::parse(content) {
+            assert_eq!(visible(notes.as_str()), notes.as_str(), "notes need no escapes");
+            assert_eq!(Notes::parse(notes.as_str()), Ok(notes), "stored notes read back");
+        }
         if let Ok(name) = InstanceName::parse(content) {
             assert_eq!(InstanceName::parse(name.as_str()), Ok(name), "a stored name reads back");
         }

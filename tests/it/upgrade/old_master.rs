@@ -37,6 +37,7 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         "DisksReplace.auto",
         "InstanceAdd.clone_of",
         "InstanceAdd.project",
+        "InstanceModify.notes",
         "InstanceModify.project",
         "SubmitRequest.copy_bandwidth",
     ];
@@ -60,6 +61,7 @@ mod long {
         std::fs::write(&image, [1; 4096]).unwrap();
         for (line, option) in [
             (format!("backup remove -n node2 --uuid {other} web1").as_str(), "uuid"),
+            ("instance modify --notes x web1", "notes"),
             ("instance clone -t file -n node1 -s 1M web1 web2", "clone_of"),
             ("backup export -n node2 --bwlimit 1M web1", "copy_bandwidth"),
             ("cluster modify --copy-bandwidth 1M", "defaults.copy_bandwidth"),

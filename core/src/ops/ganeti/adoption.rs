@@ -45,6 +45,7 @@ pub(super) fn instance(
         next_mirror_id: plan_parts::MIRROR_ID_FIRST,
         generation: 0,
         recovered_ms: Vec::new(),
+        notes: Default::default(),
         snapshots: Vec::new(),
         project: Default::default(),
     };

@@ -155,6 +155,7 @@ fn bare_instance(
         serial: 1,
         next_mirror_id: plan_parts::MIRROR_ID_FIRST,
         recovered_ms: Vec::new(),
+        notes: Default::default(),
         generation: 0,
         disks_active: false,
         snapshots: Vec::new(),

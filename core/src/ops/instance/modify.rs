@@ -18,6 +18,7 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Instance},
     names::{InstanceName, NetworkName, NodeName, OsName},
+    notes::Notes,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, OsNodes, OsUse,
         PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks, lookup,
@@ -82,6 +83,9 @@ pub struct InstanceModify {
     /// The project to which it moves, with its backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<crate::names::ProjectName>,
+    /// Replaces its notes; empty ones remove them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notes: Option<Notes>,
 }
 
 impl InstanceModify {
@@ -102,6 +106,7 @@ impl InstanceModify {
             template: None,
             pool: None,
             project: None,
+            notes: None,
             secondary: None,
             no_wait_for_sync: false,
             offline: None,
@@ -134,7 +139,7 @@ impl InstanceModify {
         let no_devices = self.disks.is_empty() && self.nics.is_empty() && !conversion::is_requested(self);
         let no_params = self.hv.is_empty() && self.be.is_empty() && !self.changes_os_params();
         let no_settings = self.os.is_none() && self.offline.is_none() && self.project.is_none();
-        no_devices && no_params && no_settings && self.cloud_init.is_empty()
+        no_devices && no_params && no_settings && self.cloud_init.is_empty() && self.notes.is_none()
     }
 
     fn changes_os_params(&self) -> bool {
@@ -150,6 +155,9 @@ impl InstanceModify {
         let mut after = Instance { offline: self.offline.unwrap_or(before.offline), ..before.clone() };
         if let Some(os) = self.os.as_ref().filter(|os| **os != before.os) {
             install::set_os(given.cluster, &mut after, os)?;
+        }
+        if let Some(notes) = &self.notes {
+            after.notes = notes.clone();
         }
         if let Some(name) = &self.project {
             after.project = given.cluster.project_named(name).map_err(Refusal)?.uuid;
@@ -292,6 +300,7 @@ impl Operation for InstanceModify {
             "pool",
             "no_wait_for_sync",
             "hotplug",
+            "notes",
         ]),
         command: "gnt-instance modify",
         hooks1: Some(HookRow::both("instance-modify", "OP_INSTANCE_SET_PARMS", hooks::INSTANCE_NODES)),
@@ -372,7 +381,8 @@ impl Operation for InstanceModify {
         let cluster = given.cluster;
         let before = lookup::instance(cluster, &self.instance)?;
         if self.is_empty() && self.secondary.is_none() {
-            let words = "specify parameters, disks, NICs, an OS, a disk template, --offline or --online";
+            let words =
+                "specify parameters, disks, NICs, an OS, a disk template, notes, --offline or --online";
             return Err(Refusal(format!("nothing to change: {words}")));
         }
         if self.offline.is_some() {
@@ -447,6 +457,7 @@ impl Operation for InstanceModify {
         };
         let address =
             InstanceModify { be: examples::params("vcpus=4"), ..nics("mail1", &["0:ip=198.51.100.77"]) };
+        let noted = InstanceModify { notes: Notes::parse("Shop\nAsk Ann").ok(), ..new("web1") };
         let all = [
             (examples::cluster(), InstanceModify { be: examples::params("maxmem=1024"), ..new("web1") }),
             (examples::cluster(), address),
@@ -464,6 +475,7 @@ impl Operation for InstanceModify {
         ];
         all.into_iter()
             .chain(disk_examples())
+            .chain([(examples::cluster(), noted)])
             .map(|(cluster, op)| (cluster, examples::context(), op))
             .collect()
     }

@@ -7,6 +7,7 @@ use muster_core::{
     disk_template::DiskTemplate,
     names::NetworkName,
     node_access::FilePath,
+    notes::Notes,
     ops::{
         Change, CloneSource, DISK_MIB_MAX, ImportSource, InstanceAdd, InstanceModify, InstanceMove,
         InstanceMultiAlloc, InstanceStart, IpChange, Omitted, OsModify,
@@ -262,6 +263,7 @@ impl Message for InstanceModify {
             secondary: Field::read("secondary", wire.secondary)?,
             no_wait_for_sync: wire.no_wait_for_sync,
             offline: wire.offline,
+            notes: wire.notes.as_deref().map(Notes::parse).transpose().map_err(WireError::Notes)?,
             hotplug: Field::read("hotplug", wire.hotplug)?,
             expected_networks: Vec::new(),
             placement: Field::read("placement", wire.placement)?,
@@ -293,6 +295,7 @@ impl Message for InstanceModify {
             secondary: op.secondary.write(),
             no_wait_for_sync: op.no_wait_for_sync,
             offline: op.offline,
+            notes: op.notes.map(|notes| notes.as_str().to_owned()),
             hotplug: op.hotplug.write(),
             placement: op.placement.write(),
         }
