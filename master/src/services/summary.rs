@@ -8,6 +8,7 @@ use std::{
 use muster_core::{
     engine::Ending,
     model::{Cluster, Instance, InstancesByNode, MainPools},
+    search::Search,
 };
 use muster_proto::{
     convert::backup::export_infos,
@@ -19,9 +20,17 @@ use tonic::{Request, Response, Status};
 use super::{
     access::Call,
     job,
-    query::{RunningGuests, bounded_restart, disk_space::main_pool, node_without_reports, reports},
+    query::{disk_space::main_pool, node_without_reports},
 };
-use crate::leader::{mirrors::degraded, state::LeaderState};
+use crate::leader::{
+    guest_reports::{self as reports, bounded_restart},
+    mirrors::degraded,
+    running_guests::RunningGuests,
+    state::LeaderState,
+};
+
+/// Most instances in the answer to a search.
+const FOUND_MAX: usize = 50;
 
 pub(super) struct Summaries(pub(super) Arc<LeaderState>);
 
@@ -67,6 +76,7 @@ impl SummaryService for Summaries {
         let (index, pools) = (InstancesByNode::new(&cluster), MainPools::new(&cluster));
         let nodes = cluster.nodes.values().map(|node| v1::NodeInfo {
             state: self.0.handle.nodes.state(&node.name).map(|(state, _)| v1::NodeState {
+                cpus: state.cpus,
                 memory_total_mib: state.memory_total_mib,
                 memory_free_mib: state.memory_free_mib,
                 disk_total_mib: state.disk_total_mib,
@@ -77,6 +87,26 @@ impl SummaryService for Summaries {
             ..node_without_reports(&self.0, &cluster, &index, node)
         });
         Ok(Response::new(v1::ListNodesResponse { nodes: nodes.collect() }))
+    }
+
+    async fn find_instances(
+        &self,
+        request: Request<v1::FindInstancesRequest>,
+    ) -> Result<Response<v1::FindInstancesResponse>, Status> {
+        let call = Call::of(&request)?;
+        let cluster = call.cluster()?;
+        let search = Search::parse(&request.get_ref().text);
+        let found = search
+            .map_err(|why| Status::invalid_argument(why.to_string()))?
+            .instances(cluster.instances.values());
+        let guests = RunningGuests::new(&self.0.handle, &cluster);
+        let mut instances = Vec::from_iter(found.iter().take(FOUND_MAX).map(|it| v1::InstanceInfo {
+            notes: it.notes.as_str().to_owned(),
+            ..self.instance(&cluster, &guests, it)
+        }));
+        super::reduced::instances(&call, &mut instances);
+        let total = found.len().try_into().unwrap_or(u64::MAX);
+        Ok(Response::new(v1::FindInstancesResponse { instances, total }))
     }
 
     async fn find_jobs(
