@@ -6,6 +6,11 @@ use muster_proto::{
     v1::{ClusterInfo, ListNodeOsesResponse},
 };
 
+/// Whether an image is for a CD-ROM drive, and so cannot be an instance's OS.
+pub fn is_iso(image: &muster_proto::v1::OsImage) -> bool {
+    image.content.as_ref().is_some_and(|it| it.format == muster_core::os_image::ImageFormat::Iso.as_str())
+}
+
 /// Returns the size of an uploaded image's disk in MiB; 0 for any other OS.
 pub fn image_mib(oses: &ListNodeOsesResponse, os: &str) -> u64 {
     let image = oses.images.iter().find(|image| image.name == os).and_then(|image| image.content.as_ref());

@@ -1,4 +1,4 @@
-//! Disk images that were uploaded with `gnt-os add`. The configuration describes them, and nodes store their files.
+//! Disk and ISO images that were uploaded with `gnt-os add`. The configuration describes them, and nodes store their files.
 
 use std::fmt;
 
@@ -16,19 +16,24 @@ pub const IMAGES_MAX: usize = 256;
 pub enum ImageFormat {
     Raw,
     Qcow2,
+    /// ISO 9660, for a CD-ROM drive.
+    Iso,
 }
 
 impl ImageFormat {
-    /// Returns the name that `qemu-img` uses.
+    /// Returns its name, which for a disk is the one that `qemu-img` uses.
     pub fn as_str(self) -> &'static str {
         match self {
             ImageFormat::Raw => "raw",
             ImageFormat::Qcow2 => "qcow2",
+            ImageFormat::Iso => "iso",
         }
     }
 
     pub fn parse(text: &str) -> Option<Self> {
-        [ImageFormat::Raw, ImageFormat::Qcow2].into_iter().find(|format| format.as_str() == text)
+        [ImageFormat::Raw, ImageFormat::Qcow2, ImageFormat::Iso]
+            .into_iter()
+            .find(|format| format.as_str() == text)
     }
 }
 
@@ -81,4 +86,11 @@ pub struct OsImage {
     pub content: ImageContent,
     /// Milliseconds since 1970.
     pub created_ms: u64,
+}
+
+impl OsImage {
+    /// Whether it goes into a CD-ROM drive, instead of onto a disk.
+    pub fn is_iso(&self) -> bool {
+        self.content.format == ImageFormat::Iso
+    }
 }

@@ -32,6 +32,7 @@ pub(crate) fn guest(os: &str) -> GuestSpec {
         nics: Vec::new(),
         tags: Tags::default(),
         path_roots: Vec::new(),
+        cdrom_images: [None; 2],
         vm_generation_id: None,
         layout: None,
         machine: None,

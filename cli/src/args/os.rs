@@ -19,6 +19,7 @@ pub(crate) enum OsVerb {
     /// Add an image that instances can be installed from
     ///
     /// The image is raw, qcow2, VMDK, VHDX or VDI. It may be in a tar archive, and compressed with xz, gzip or zstd.
+    /// An ISO image is for a CD-ROM drive: -H cdrom_image_path=NAME.
     #[command(after_help = "Example: gnt-os add debian13 debian-13-genericcloud-amd64.qcow2")]
     Add {
         /// The name by which -o selects the image

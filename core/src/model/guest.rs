@@ -116,12 +116,15 @@ impl GuestSpec {
             nics: instance.nics.iter().filter_map(|nic| NicSpec::of(cluster, instance, nic)).collect(),
             tags: instance.tags.clone(),
             path_roots: Vec::new(),
+            cdrom_images: [None; 2],
             vm_generation_id: None,
             machine: None,
             layout: None,
         };
         // It does not concern the guest, and nodes of earlier releases would refuse it.
         spec.be.protected = false;
+        let iso = |name| cluster.images.get(name).filter(|image| image.is_iso()).map(|image| image.uuid);
+        spec.cdrom_images = spec.hv.uploaded_cdroms().map(|name| name.and_then(iso));
         spec.vm_generation_id = spec.hv.vmgenid.then(|| vm_generation_id(instance));
         if !cluster.allowed.directories.is_empty() && !spec.paths().is_empty() {
             spec.path_roots = cluster.allowed.directories.iter().cloned().collect();

@@ -86,6 +86,7 @@ fn complete_plan(given: CheckInput<'_>, row: &Row, target: &str, plan: &mut Plan
         super::survivors::add_checks(plan, cluster, before)?;
         super::unconfirmed::check(plan, cluster, before)?;
     }
+    super::os::iso::add_fetches(plan, cluster);
     Ok(())
 }
 

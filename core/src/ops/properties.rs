@@ -21,6 +21,8 @@ pub struct Properties {
     pub allocates: bool,
     /// It adds or removes image files on nodes.
     pub changes_images: bool,
+    /// It records an ISO image, which releases before 0.3.0 cannot read.
+    pub adds_iso: bool,
     /// The job whose failed undos it repeats.
     pub repairs: Option<u64>,
     /// Its target is a host that has asked to join.

@@ -1,13 +1,13 @@
 //! Hypervisor parameters (`-H`), named as those of Ganeti's `kvm`.
 
 use super::{
-    Accel, BootOrder, CdromType, Count, CpuType, DiskAio, DiskCache, DiskDiscard, DiskType, Firmware,
-    HostPath, Keymap, KvmFlag, Line, MachineVersion, NicType, ParamDef, ParamValue, RebootBehavior,
+    Accel, BootOrder, CdromImage, CdromType, Count, CpuType, DiskAio, DiskCache, DiskDiscard, DiskType,
+    Firmware, HostPath, Keymap, KvmFlag, Line, MachineVersion, NicType, ParamDef, ParamValue, RebootBehavior,
     ScsiController, Support, UsbMouse, Vga, VncBind,
     hv_values::{KvmExtra, MachineLayout},
     table::params,
 };
-use crate::amounts::VCPUS_MAX;
+use crate::{amounts::VCPUS_MAX, names::OsName};
 
 params! {
     /// The resolved hypervisor parameters of an instance.
@@ -44,10 +44,10 @@ params! {
     kernel_args: Line = "ro", AtStart, for_teams;
     /// Device to boot from. `cdrom` and `network` also bypass the kernel of the OS definition.
     boot_order: BootOrder = "disk", AtStart, for_teams;
-    /// ISO image on the node for the first CD-ROM drive.
-    cdrom_image_path: Option<HostPath> = "", AtStart;
-    /// ISO image on the node for the second CD-ROM drive, which is not booted from.
-    cdrom2_image_path: Option<HostPath> = "", AtStart;
+    /// ISO image for the first CD-ROM drive.
+    cdrom_image_path: Option<CdromImage> = "", AtStart;
+    /// ISO image for the second CD-ROM drive, which is not booted from.
+    cdrom2_image_path: Option<CdromImage> = "", AtStart;
     /// Device model of the CD-ROM drives; empty for `ide`.
     cdrom_disk_type: Option<CdromType> = "", AtStart;
     /// Display adapter; empty for `std`. With `none`, the guest has no screen.
@@ -147,6 +147,17 @@ const OTHERS: &[ParamDef] = &[
 ];
 
 impl HvParams {
+    /// The parameters with the contents of the CD-ROM drives.
+    pub const CDROMS: [&str; 2] = ["cdrom_image_path", "cdrom2_image_path"];
+
+    /// Returns the uploaded image in each CD-ROM drive.
+    pub fn uploaded_cdroms(&self) -> [Option<&OsName>; 2] {
+        [&self.cdrom_image_path, &self.cdrom2_image_path].map(|image| match image.as_ref()? {
+            CdromImage::Uploaded(name) => Some(name),
+            CdromImage::File(_) => None,
+        })
+    }
+
     /// Returns the parameters without the devices that are present by default, but that releases before 0.2.0 gave no
     /// guest.
     #[must_use]

@@ -45,4 +45,4 @@ pub use node_filter::{NodeFields, NodeFilter};
 pub use os::{OsParams, PrivateOsParams, REDACTED, SecretOsParams};
 pub use overrides::{Overrides, ParamChange, RESET};
 pub use table::{Applies, ParamDef, ParamSet, Params, Support};
-pub use value::{Count, HostPath, Line, Memory, ParamValue, ValueKind};
+pub use value::{CdromImage, Count, HostPath, Line, Memory, ParamValue, ValueKind};

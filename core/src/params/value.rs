@@ -2,6 +2,7 @@
 
 use crate::{
     amounts::{self, MEMORY_MIB_MAX},
+    names::OsName,
     node_access::FilePath,
 };
 
@@ -147,6 +148,34 @@ impl ParamValue for HostPath {
 
     fn show(&self) -> String {
         self.0.to_string()
+    }
+}
+
+/// The content of a CD-ROM drive.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CdromImage {
+    /// A file on the node.
+    File(FilePath),
+    /// An ISO image from `gnt-os add`.
+    Uploaded(OsName),
+}
+
+impl ParamValue for CdromImage {
+    const KIND: ValueKind = ValueKind::Path;
+
+    fn accepted() -> String {
+        format!("{}, or the name of an uploaded ISO image", HostPath::accepted())
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        text.parse().ok().map(CdromImage::File).or_else(|| OsName::parse(text).ok().map(CdromImage::Uploaded))
+    }
+
+    fn show(&self) -> String {
+        match self {
+            CdromImage::File(path) => path.to_string(),
+            CdromImage::Uploaded(name) => name.to_string(),
+        }
     }
 }
 

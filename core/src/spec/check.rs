@@ -20,7 +20,7 @@ fn wrong(name: &str, value: &str, accepted: &str) -> Result<(), ParamError> {
 impl HvParams {
     /// Returns the parameters that name a file on the node, with their values.
     pub(crate) fn paths(&self) -> Vec<(&'static str, String)> {
-        let paths = self.entries().filter(|(def, path)| def.kind == ValueKind::Path && !path.is_empty());
+        let paths = self.entries().filter(|(def, path)| def.kind == ValueKind::Path && path.starts_with('/'));
         paths.map(|(def, path)| (def.name, path)).collect()
     }
 
@@ -66,6 +66,12 @@ impl GuestSpec {
         self.hv.check(roots)?;
         if self.hv.boot_order == BootOrder::Cdrom && self.hv.cdrom_image_path.is_none() {
             return wrong("boot_order", "cdrom", "cdrom_image_path=FILE with it");
+        }
+        for (index, name) in self.hv.uploaded_cdroms().into_iter().enumerate() {
+            if let Some(name) = name.filter(|_| self.cdrom_images[index].is_none()) {
+                let accepted = "an absolute path, or the name of an ISO image in gnt-os list";
+                return wrong(HvParams::CDROMS[index], name.as_str(), accepted);
+            }
         }
         self.check_topology()?;
         self.check_addresses()?;

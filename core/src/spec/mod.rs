@@ -71,6 +71,9 @@ pub struct GuestSpec {
     /// The allowed directories, if `hv` has a path. The node checks that no symbolic link leads out of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub path_roots: Vec<FilePath>,
+    /// The UUID of the uploaded image that `hv` names for each CD-ROM drive.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub cdrom_images: [Option<Uuid>; 2],
     /// Set with the parameter `vmgenid`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vm_generation_id: Option<Uuid>,

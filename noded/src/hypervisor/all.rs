@@ -19,6 +19,8 @@ pub struct HypervisorPaths {
     pub run: PathBuf,
     /// The link to the directory that has the node's data certificate; there may be none.
     pub certificates: PathBuf,
+    /// The directory of uploaded images.
+    pub images: PathBuf,
     pub users: GuestUsers,
 }
 

@@ -3,7 +3,7 @@
 use muster_core::os_image::ImageFormat;
 
 use super::{
-    bytes::{ReadAt, SECTOR_BYTES, has},
+    bytes::{ReadAt, SECTOR_BYTES, has, little_endian},
     error::Refusal,
     qcow2,
     raw::{self, has_boot_signature, partitioned_sectors},
@@ -74,7 +74,16 @@ pub fn identify(file: &impl ReadAt, length: u64, origin: Origin) -> Result<Heade
             return Err(Refusal::Truncated { length, what: "its partition table", needed });
         }
     }
+    if let Some(needed) = iso_bytes(&head).filter(|it| header.format == ImageFormat::Iso && *it > length) {
+        return Err(Refusal::Truncated { length, what: "its ISO 9660 volume", needed });
+    }
     Ok(header)
+}
+
+/// Reads the size of an ISO 9660 volume from its primary descriptor: the number of blocks times their size.
+fn iso_bytes(head: &[u8]) -> Option<u64> {
+    let primary = head.get(0x8000..)?.chunks_exact(2048).find(|it| it.starts_with(b"\x01CD001"))?;
+    Some(little_endian(&primary[80..84]) * little_endian(&primary[128..130]))
 }
 
 /// Does the part of [`identify`] that needs only the first [`HEAD_BYTES`].
@@ -94,8 +103,7 @@ pub(super) fn identify_head(head: &[u8], length: u64, origin: Origin) -> Result<
         return Ok(Header { format: ImageFormat::Qcow2, virtual_bytes });
     }
     if origin == Origin::Upload && has(head, 0x8001, b"CD001") {
-        let advice = "boot an instance from it with -H cdrom_image_path=FILE,boot_order=cdrom";
-        return Err(Refusal::Foreign { what: "an ISO file", advice });
+        return Ok(Header { format: ImageFormat::Iso, virtual_bytes: length });
     }
     if origin == Origin::Upload && raw::is_text(head, length) {
         return Err(Refusal::Text(raw::first_line(head)));

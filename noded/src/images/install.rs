@@ -64,7 +64,7 @@ pub(super) fn write(
         })?)
     };
     match image.header.format {
-        ImageFormat::Raw => copy(&image.file, needed, begin()?, |_, _| (), task),
+        ImageFormat::Raw | ImageFormat::Iso => copy(&image.file, needed, begin()?, |_, _| (), task),
         ImageFormat::Qcow2 => {
             let runner = Runner::new(sandbox, owner, time_limit(image.length), task.cancel);
             let raw = image.checked_qcow2(&runner)?.to_raw(needed, task.tell)?;

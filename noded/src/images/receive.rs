@@ -126,6 +126,7 @@ fn validate(
     let (format, virtual_bytes) = (image.header.format, image.header.virtual_bytes);
     let warnings = match format {
         ImageFormat::Raw => raw::warnings(&unpacked.file.head()?, image.length),
+        ImageFormat::Iso => Vec::new(),
         ImageFormat::Qcow2 => image.checked_qcow2(runner)?.read_all(virtual_bytes).map(|()| Vec::new())?,
     };
     let sha256 = if unpacked.layers == 0 { received } else { digest(&image.file, path, runner.cancel)? };

@@ -65,6 +65,7 @@ fn write(spec: GuestSpec) -> v1::Guest {
         nics,
         tags,
         path_roots,
+        cdrom_images: [cdrom_image, cdrom2_image],
         vm_generation_id,
         machine,
         layout,
@@ -87,6 +88,8 @@ fn write(spec: GuestSpec) -> v1::Guest {
         nics: nics.into_iter().map(Into::into).collect(),
         tags: tags.write(),
         path_roots: fields::all_texts(path_roots),
+        cdrom_image: cdrom_image.write(),
+        cdrom2_image: cdrom2_image.write(),
         vm_generation_id: vm_generation_id.write(),
         machine: machine.map(Into::into),
         layout: layout.map(|it| layout::write(*it)),
@@ -127,6 +130,8 @@ impl TryFrom<v1::Guest> for GuestSpec {
             nics,
             tags,
             path_roots,
+            cdrom_image,
+            cdrom2_image,
             vm_generation_id,
             machine,
             layout,
@@ -145,6 +150,7 @@ impl TryFrom<v1::Guest> for GuestSpec {
             "expected at most 16 and a UEFI variable store",
         )?;
         fields::count("guest.nics", nics.len(), NICS_MAX, "expected at most 8")?;
+        let image = |uuid| Option::read("guest.cdrom_image", uuid);
         Ok(GuestSpec {
             uuid: fields::uuid("guest.instance_uuid", &instance_uuid)?,
             name: fields::instance("guest.name", &name)?,
@@ -165,6 +171,7 @@ impl TryFrom<v1::Guest> for GuestSpec {
             nics: nics.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             tags: Field::read("guest.tags", tags)?,
             path_roots: fields::all_parsed("guest.path_roots", &path_roots)?,
+            cdrom_images: [image(cdrom_image)?, image(cdrom2_image)?],
             vm_generation_id: Field::read("guest.vm_generation_id", vm_generation_id)?,
             machine: machine.map(TryInto::try_into).transpose()?,
             layout: layout.map(layout::read).transpose()?.map(Box::new),

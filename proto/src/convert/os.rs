@@ -26,7 +26,7 @@ impl TryFrom<v1::ImageContent> for ImageContent {
     fn try_from(wire: v1::ImageContent) -> Result<Self, WireError> {
         let v1::ImageContent { sha256, format, file_bytes, virtual_bytes } = wire;
         let no_digest = || WireError::wrong("content.sha256", &sha256, "expected 64 hexadecimal digits");
-        let no_format = || WireError::wrong("content.format", &format, "expected raw or qcow2");
+        let no_format = || WireError::wrong("content.format", &format, "expected raw, qcow2 or iso");
         Ok(ImageContent {
             sha256: Sha256Hex::parse(&sha256).ok_or_else(no_digest)?,
             format: ImageFormat::parse(&format).ok_or_else(no_format)?,

@@ -8,7 +8,9 @@ pub(crate) fn read(data: &[u8]) {
     let (upload, definition) =
         (identify(&data, length, Origin::Upload), identify(&data, length, Origin::Definition));
     if let Ok(header) = upload {
-        assert_eq!(definition.ok(), Some(header), "an accepted upload can be installed");
+        if header.format != ImageFormat::Iso {
+            assert_eq!(definition.ok(), Some(header), "an accepted disk can be installed");
+        }
         assert!(header.virtual_bytes > 0);
         if header.format == ImageFormat::Qcow2 {
             assert_eq!(data[8..16], [0; 8], "it has no backing file");
@@ -55,7 +57,10 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let unpadded = |features, data: &[u8]| [&qcow2(features, 1 << 62 | 2048)[..2048], data].concat();
     let (deflate, zstd) =
         (unpadded(0, b"\x01\x01\0\xfe\xffa"), unpadded(1 << 3, b"\x28\xb5\x2f\xfd\x20\x09\x4b\0\0a"));
-    [raw, deflate, zstd, qcow2(0, 2048), qcow2(0, 1 << 62 | 2048), qcow2(1 << 4, 2048)]
+    let mut iso = vec![0; 17 * 2048];
+    iso[0x8000..0x8006].copy_from_slice(b"\x01CD001");
+    (iso[0x8050], iso[0x8081]) = (17, 8);
+    [raw, iso, deflate, zstd, qcow2(0, 2048), qcow2(0, 1 << 62 | 2048), qcow2(1 << 4, 2048)]
         .into_iter()
         .chain(foreign)
         .collect()

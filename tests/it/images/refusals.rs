@@ -31,7 +31,10 @@ fn other_kinds_of_files_do_not_pass_as_raw() {
         (files.write("empty", b""), "the file is empty"),
         (with("bz2", &[(0, b"BZh91AY&SY")]), "compressed with bzip2"),
         (with("zip", &[(0, b"PK\x03\x04")]), "a zip archive"),
-        (with("iso", &[(0x8001, b"CD001")]), "cdrom_image_path"),
+        (
+            with("iso", &[(0x8000, b"\x01CD001"), (0x8052, b"\x01"), (0x8081, b"\x08")]),
+            "ISO 9660 volume needs",
+        ),
         (
             with("mbr", &[(446, &[0; 64]), (450, b"\x83\0\0\0\0\x08\0\0\0\x20"), (510, b"\x55\xaa")]),
             "truncated",

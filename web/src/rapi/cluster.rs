@@ -117,7 +117,8 @@ pub(super) async fn oses(ask: &ApiRequest) -> Answer {
             *counts.entry(name).or_default() += 1;
         }
     }
-    let images: BTreeSet<String> = listed.images.into_iter().map(|image| image.name).collect();
+    let disks = listed.images.into_iter().filter(|image| !muster_client::suggestions::is_iso(image));
+    let images: BTreeSet<String> = disks.map(|image| image.name).collect();
     // An image hides a definition of the same name, with its variants.
     let is_hidden = |name: &str| name.split('+').next().is_some_and(|base| images.contains(base));
     counts.retain(|name, count| *count == reached.len() && !is_hidden(name));

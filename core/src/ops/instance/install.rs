@@ -23,7 +23,17 @@ pub(super) fn set_os(cluster: &Cluster, instance: &mut Instance, os: &OsName) ->
     if instance.os_is_image && os.variant().is_some() {
         return Err(Refusal(format!("{} is an image, and has no variants", os.base())));
     }
+    refuse_iso(cluster, os)?;
     instance.os = os.clone();
+    Ok(())
+}
+
+fn refuse_iso(cluster: &Cluster, os: &OsName) -> Result<(), Refusal> {
+    if cluster.images.get(os).is_some_and(|image| image.is_iso()) {
+        return Err(Refusal(format!(
+            "{os} is an ISO image, not a disk: boot from it with -o none -H cdrom_image_path={os},boot_order=cdrom"
+        )));
+    }
     Ok(())
 }
 
@@ -93,6 +103,7 @@ pub(super) fn check(
     let image = cluster.images.get(os).ok_or_else(|| {
         Refusal(format!("image {os} has been removed: add it again, or specify another OS with -o"))
     })?;
+    refuse_iso(cluster, os)?;
     let (needed, found) = (image.content.disk_mib_min(), instance.disk_size_mib(0));
     if found < needed {
         return Err(Refusal(format!(

@@ -13,7 +13,7 @@ use crate::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples,
         lookup, plan_parts,
     },
-    os_image::{IMAGES_MAX, ImageContent, OsImage},
+    os_image::{IMAGES_MAX, ImageContent, ImageFormat, OsImage},
 };
 
 /// The operation that adds an image. Its last three fields come from the response to the upload.
@@ -70,7 +70,8 @@ impl Operation for OsAdd {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties { is_copy: true, changes_images: true, ..Properties::default() }
+        let adds_iso = self.content.format == ImageFormat::Iso;
+        Properties { is_copy: true, changes_images: true, adds_iso, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -47,7 +47,9 @@ impl Operation for OsRemove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<OsImage, Refusal> {
-        lookup::image(given.cluster, &self.name).cloned()
+        let image = lookup::image(given.cluster, &self.name)?;
+        super::iso::refuse_in_use(given.cluster, image)?;
+        Ok(image.clone())
     }
 
     fn plan(&self, _given: CheckInput<'_>, image: &OsImage) -> Plan {

@@ -77,8 +77,12 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, plans: &[&P
     Ok(())
 }
 
-/// Refuses a credential with a scope while a master candidate runs a release that does not know scopes.
-pub(super) async fn check_candidates(handle: &ClusterHandle, cluster: &Cluster) -> Result<(), Status> {
+/// Refuses a feature of 0.3.0 while a master candidate runs an older release, which would misread its records.
+pub(super) async fn check_candidates(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    feature: &str,
+) -> Result<(), Status> {
     for node in cluster.nodes.values().filter(|node| node.master_candidate && node.name != cluster.master) {
         if handle.nodes.state(&node.name).is_none() && !node.offline {
             handle.nodes.refresh_live(std::slice::from_ref(&node.name)).await;
@@ -89,7 +93,7 @@ pub(super) async fn check_candidates(handle: &ClusterHandle, cluster: &Cluster) 
             state.as_ref().and_then(|it| muster_proto::convert::releases::daemon_releases(it, true).last());
         if let Some((_, release)) = release.filter(|(_, it)| muster_host::is_older_release(it, "0.3.0")) {
             return Err(Status::failed_precondition(format!(
-                "the master candidate {} runs Muster {release}, which knows no users or projects: upgrade it first",
+                "the master candidate {} runs Muster {release}, which knows no {feature}: upgrade it first",
                 node.name
             )));
         }

@@ -25,7 +25,9 @@ pub(crate) async fn admit(term: &LeaderState, op: &mut Op) -> Result<Findings, S
     let handle = &term.handle;
     let Some(cluster) = handle.view.cluster() else { return Ok(Findings::default()) };
     if op.properties().confines {
-        protocol::check_candidates(handle, &cluster).await?;
+        protocol::check_candidates(handle, &cluster, "users or projects").await?;
+    } else if op.properties().adds_iso {
+        protocol::check_candidates(handle, &cluster, "ISO images").await?;
     }
     inquiry::complete(handle, &cluster, op).await?;
     let (cluster, known) = (handle.cluster()?, term.hosts());

@@ -71,6 +71,7 @@ impl Qemu {
             volumes: volumes.clone(),
             records: Arc::clone(&records),
             machine_types: MachineTypeCache::default(),
+            images: places.images.clone(),
             changed,
         });
         for name in names(&guests.state).map_err(|source| file_error("list", &guests.state, source))? {

@@ -54,6 +54,8 @@ pub(super) struct Launcher {
     pub(super) volumes: Volumes,
     pub(super) records: Arc<Records>,
     pub(super) machine_types: MachineTypeCache,
+    /// The directory of uploaded images.
+    pub(super) images: std::path::PathBuf,
     /// Called at each change of a guest's state.
     pub(super) changed: Arc<dyn Fn() + Send + Sync>,
 }
@@ -180,7 +182,7 @@ impl Launcher {
             agent: guest.hv.use_guest_agent.then(|| listen(&files.agent, &mut open)).transpose()?,
         };
         let kernel = media::lend_kernel(&self.volumes.users, request, &mut open)?;
-        let cdroms = media::lend_cdroms(&self.volumes.users, guest, &mut open)?;
+        let cdroms = media::lend_cdroms(&self.volumes.users, &self.images, guest, &mut open)?;
         let vnc = vnc::prepare(guest, files, &mut open).await?;
         media::write_seed(&self.volumes.users, guest, files)?;
         firmware::prepare(&self.volumes, guest, begin, files)?;

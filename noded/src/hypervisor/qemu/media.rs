@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use muster_core::spec::GuestSpec;
+use muster_core::{params::CdromImage, spec::GuestSpec};
 use muster_host::OpenFiles;
 
 use super::{
@@ -35,12 +35,29 @@ pub(super) fn lend_kernel(
 /// Opens the images of both CD-ROM drives, and returns the paths under which QEMU finds them.
 pub(super) fn lend_cdroms(
     users: &GuestUsers,
+    images: &Path,
     guest: &GuestSpec,
     open: &mut OpenFiles,
 ) -> Result<[Option<PathBuf>; 2], HypervisorError> {
     let mut lent = [None, None];
     for drive in argv::media::drives(&guest.hv) {
-        lent[drive.index] = Some(lend_host_file(users, guest, drive.parameter, drive.image, open)?);
+        lent[drive.index] = Some(match drive.image {
+            CdromImage::File(path) => {
+                lend_host_file(users, guest, drive.parameter, Path::new(path.as_str()), open)?
+            }
+            CdromImage::Uploaded(name) => {
+                let path = guest.cdrom_images[drive.index].map(|uuid| images.join(uuid.to_string()));
+                let missing = || HypervisorError::Start {
+                    instance: guest.uuid,
+                    words: format!(
+                        "this node lacks the ISO image {name}: unless that was removed, gnt-instance modify -H {}={name} \
+                         makes nodes fetch it",
+                        drive.parameter
+                    ),
+                };
+                users.lend(&path.filter(|path| path.exists()).ok_or_else(missing)?, open)?
+            }
+        });
     }
     Ok(lent)
 }

@@ -153,6 +153,7 @@ fn reconstruct(
         nics: nic(old, arguments, nic_slot).into_iter().collect(),
         tags: Default::default(),
         path_roots: Vec::new(),
+        cdrom_images: [None; 2],
         vm_generation_id: None,
         machine: machine(arguments),
         layout: None,

@@ -55,6 +55,7 @@ fn complete() -> GuestSpec {
     (spec.disks[1].slot, spec.disks[1].name, spec.disks[1].volume.pool) = (None, None, PoolName::SHARED_FILE);
     (spec.nics[0].name, spec.nics[0].network) = (DeviceName::parse("wan"), Some(Uuid::max()));
     spec.tags = Field::read("tags", vec!["blue".to_owned()]).unwrap();
+    spec.cdrom_images = [None, Some(Uuid::max())];
     spec.path_roots = vec!["/boot".parse().unwrap()];
     spec.machine = Some(Machine {
         accel: Accel::Kvm,

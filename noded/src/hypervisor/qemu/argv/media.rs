@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use muster_core::{
-    params::{CdromType, DiskType, HvParams},
+    params::{CdromImage, CdromType, DiskType, HvParams},
     spec::GuestSpec,
 };
 use serde_json::{Value, json};
@@ -24,16 +24,16 @@ pub(super) const IDE_POSITION_FIRST: usize = 2;
 pub(in super::super) struct Drive<'a> {
     pub(in super::super) index: usize,
     pub(in super::super) parameter: &'static str,
-    pub(in super::super) image: &'a Path,
+    pub(in super::super) image: &'a CdromImage,
     model: CdromType,
 }
 
 /// Lists the drives that have an image.
 pub(in super::super) fn drives(hv: &HvParams) -> impl Iterator<Item = Drive<'_>> {
-    let images = [("cdrom_image_path", &hv.cdrom_image_path), ("cdrom2_image_path", &hv.cdrom2_image_path)];
-    images.into_iter().enumerate().filter_map(|(index, (parameter, image))| {
+    let images = HvParams::CDROMS.into_iter().zip([&hv.cdrom_image_path, &hv.cdrom2_image_path]);
+    images.enumerate().filter_map(|(index, (parameter, image))| {
         let model = hv.cdrom_types()[index]?;
-        Some(Drive { index, parameter, image: Path::new(image.as_ref()?.0.as_str()), model })
+        Some(Drive { index, parameter, image: image.as_ref()?, model })
     })
 }
 
