@@ -104,7 +104,7 @@ pub(crate) enum NodeOperation {
     /// Empty a node for maintenance, or return it to service
     #[command(subcommand)]
     Maintenance(MaintenanceVerb),
-    /// Declare a silent node lost now, so that its instances with on_failure=recover are recovered
+    /// Declare an unreachable node lost now, so that its instances with on_failure=recover are recovered
     #[command(
         after_help = "Returns once the node is marked lost; gnt-cluster watcher info shows the recovery."
     )]
