@@ -22,6 +22,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::{
     answer::{Refusal, refused},
+    deadline::Deadline,
     settings::Settings,
     site::Site,
 };
@@ -36,7 +37,7 @@ const TOLD_MAX: usize = 256;
 const HEAD_BYTES_MAX: usize = 64 << 10;
 /// A client has so long for TLS, and again for its request's head.
 const HEAD_LIMIT: Duration = Duration::from_secs(10);
-/// From the first byte to the last.
+/// From the first byte to the last. An admin's upload gets longer.
 const CONNECTION_LIMIT: Duration = Duration::from_secs(180);
 /// Pause after a failed accept: out of descriptors, say.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -106,8 +107,10 @@ pub(crate) async fn serve(listener: TcpListener, settings: Settings, handler: wa
         };
         let acceptor = TlsAcceptor::from(settings.borrow().certificate.tls.clone());
         tokio::spawn(async move {
-            if timeout(limit, serve_one(stream, address, &acceptor, site)).await.is_err() {
-                log_refusal(|| tracing::info!(%address, ?limit, "connection timed out"));
+            let deadline = Deadline::after(limit);
+            tokio::select! {
+                () = serve_one(stream, address, &acceptor, site, deadline.clone()) => {}
+                () = deadline.reached() => log_refusal(|| tracing::info!(%address, ?limit, "connection timed out")),
             }
             drop((place, permit));
         });
@@ -115,12 +118,19 @@ pub(crate) async fn serve(listener: TcpListener, settings: Settings, handler: wa
 }
 
 /// Answers one request.
-async fn serve_one(stream: TcpStream, address: SocketAddr, acceptor: &TlsAcceptor, site: Handler) {
+async fn serve_one(
+    stream: TcpStream,
+    address: SocketAddr,
+    acceptor: &TlsAcceptor,
+    site: Handler,
+    deadline: Deadline,
+) {
     let Ok(Ok(stream)) = timeout(HEAD_LIMIT, acceptor.accept(stream)).await else {
         tracing::debug!(%address, "TLS handshake failed or timed out");
         return;
     };
-    let service = service_fn(move |request| {
+    let service = service_fn(move |mut request: http::Request<_>| {
+        request.extensions_mut().insert(deadline.clone());
         let site = site.clone();
         async move {
             let mut response = match site {

@@ -123,6 +123,9 @@ impl Console {
             return Err(Refusal::not_found());
         }
         let is_sent = head.method == Method::POST;
+        if is_sent && path == ["upload-image"] {
+            return Box::pin(self.upload(head, body, from)).await;
+        }
         let values = if is_sent { form(body).await? } else { query(head.uri.query().unwrap_or_default())? };
         match (is_sent, &path[..]) {
             (true, ["login"]) => login::submit(&self.auth, &self.sessions, &values, from).await,
@@ -130,6 +133,15 @@ impl Console {
             (false, ["sso", "callback"]) => sso::finish(&self.auth, &head.headers, &values, from).await,
             (_, path) => self.with_session(head, path, values, from).await,
         }
+    }
+
+    /// Takes an image, whose form values are in the URL because the body is the file.
+    async fn upload(&self, head: &Parts, body: Incoming, from: IpAddr) -> Result<Response<Body>, Refusal> {
+        let credential = self.sessions.person(&head.headers, &self.auth.logins)?;
+        let credential = credential.ok_or_else(|| Refusal::new(StatusCode::UNAUTHORIZED, "not logged in"))?;
+        let values = query(head.uri.query().unwrap_or_default())?;
+        let visit = self.pages.request(&User { credential, address: from }, values).await?;
+        actions::upload(&visit, head, body).await
     }
 
     /// Answers for the user of the cookie, or asks for a login.

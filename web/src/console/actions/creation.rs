@@ -71,6 +71,12 @@ pub(crate) const CREATE: Action = Action {
             optional("project", "Project", "", Kind::Project),
         ]),
         optional(
+            "iso",
+            "Boot from the ISO image",
+            "After the installation, remove it with “Change CD-ROM”",
+            Kind::Fixed,
+        ),
+        optional(
             "ssh_key",
             "SSH public keys",
             "One on each line. cloud-init installs them along with the cluster's default keys",
@@ -167,6 +173,11 @@ fn creation(form: &PageRequest) -> Result<v1::InstanceAdd, Refusal> {
     if memory == Some(0) || vcpus == Some(0) {
         return Err(Refusal::bad("memory and vCPUs cannot be 0; leave a field empty for its default"));
     }
+    let mut hv_params = form.parameters::<HvParams>(&HYPERVISOR)?;
+    if let Some(iso) = form.text("iso") {
+        hv_params.entry("cdrom_image_path".to_owned()).or_insert(iso);
+        hv_params.entry("boot_order".to_owned()).or_insert_with(|| "cdrom".to_owned());
+    }
     Ok(v1::InstanceAdd {
         name: form.value("name").to_owned(),
         primary: form.value("primary").to_owned(),
@@ -183,7 +194,7 @@ fn creation(form: &PageRequest) -> Result<v1::InstanceAdd, Refusal> {
         tags: form.words("tags"),
         no_start: form.switch("no_start"),
         nics: if values.is_empty() { Vec::new() } else { vec![v1::DeviceSettings { values }] },
-        hv_params: form.parameters::<HvParams>(&HYPERVISOR)?,
+        hv_params,
         be_params: form.parameters::<BeParams>(&BACKEND)?,
         cloud_init: cloud_init(form)?,
         ..Default::default()

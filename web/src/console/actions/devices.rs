@@ -16,7 +16,7 @@ use crate::{
 };
 
 pub(crate) const ALL: &[&Action] =
-    &[&ADD_DISK, &GROW_DISK, &REMOVE_DISK, &MOVE_DISKS, &ADD_NIC, &EDIT_NIC, &REMOVE_NIC];
+    &[&CDROM, &ADD_DISK, &GROW_DISK, &REMOVE_DISK, &MOVE_DISKS, &ADD_NIC, &EDIT_NIC, &REMOVE_NIC];
 
 const DEVICE: Field = required("device", "Device", "", Kind::Hidden);
 const NAME: Field = optional("name", "Name", "Optional", Kind::Text);
@@ -147,4 +147,28 @@ pub(crate) const REMOVE_NIC: Action = Action {
     row: &ops::InstanceModify::ROW,
     fields: &[DEVICE],
     operation: |instance, form| change_nic(instance, "remove", form),
+};
+
+pub(crate) const CDROM: Action = Action {
+    scope: Scope::Object(Tab::INSTANCES),
+    name: "cdrom",
+    title: "Change CD-ROM",
+    about: "A running guest gets the change at its next start.",
+    is_harsh: false,
+    row: &ops::InstanceModify::ROW,
+    fields: &[
+        optional("iso", "ISO image", "Leave empty for no CD-ROM", Kind::Name(Suggest::Isos)),
+        optional(
+            "boot",
+            "Boot from",
+            "",
+            Kind::Choice(&[("disk", "disk"), ("cdrom", "CD-ROM"), ("network", "network")]),
+        ),
+    ],
+    operation: |instance, form| {
+        let image = ("cdrom_image_path".to_owned(), form.value("iso").to_owned());
+        let boot = form.text("boot").map(|device| ("boot_order".to_owned(), device));
+        let hv_params = boot.into_iter().chain([image]).collect();
+        Ok(Operation::InstanceModify(v1::InstanceModify { instance, hv_params, ..Default::default() }))
+    },
 };

@@ -19,6 +19,7 @@ const ASSETS: &[(&str, &str, &str)] = &[
     ("script.js", JAVASCRIPT, include_str!("script.js")),
     ("patch.js", JAVASCRIPT, include_str!("patch.js")),
     ("lists.js", JAVASCRIPT, include_str!("lists.js")),
+    ("upload.js", JAVASCRIPT, include_str!("upload.js")),
     ("viewer.js", JAVASCRIPT, include_str!("viewer.js")),
     ("screen.js", JAVASCRIPT, include_str!("screen.js")),
     ("terminal.js", JAVASCRIPT, include_str!("terminal.js")),

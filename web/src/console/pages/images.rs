@@ -3,17 +3,20 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use muster_client::{fields::byte_count, words::text::counted};
-use muster_proto::v1::{NodeOses, OsInfo};
+use muster_client::{fields::byte_count, suggestions::is_iso, words::text::counted};
+use muster_proto::v1::{NodeOses, OsImage, OsInfo};
 
 use crate::{
     answer::Refusal,
     console::{
         actions::{creation::CREATE, storage::REMOVE_IMAGE},
+        assets,
         request::PageRequest,
-        ui::{Page, Severity, Tab, badge, loaded, message, moment, name, section, table},
+        ui::{Page, Severity, Tab, badge, loaded, message, moment, name, section, table, title},
     },
 };
+
+const UPLOAD: &str = "/console/upload-image";
 
 pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     let (images, survey) = (visit.data.oses_of_master().await?.images, visit.data.oses().await);
@@ -26,16 +29,16 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
             name(&image.name),
             html! { @if surveyed.images.contains(image) && !visit.roles().is_confined() { (badge(severity, &counted(copies, "node"))) } },
             name(format!("{}, {}", content.format, byte_count(content.file_bytes))),
-            name(byte_count(content.virtual_bytes)),
+            name(if is_iso(image) { "CD-ROM".to_owned() } else { byte_count(content.virtual_bytes) }),
             html! { code title=(content.sha256) { (content.sha256.get(..12).unwrap_or_default()) } },
             moment(image.created_ms),
-            html! { (create(visit, &image.name)) (REMOVE_IMAGE.button_with(visit, "", "Remove", &[("name", &image.name)])) },
+            html! { (create_from(visit, image)) (REMOVE_IMAGE.button_with(visit, "", "Remove", &[("name", &image.name)])) },
         ])
     });
     let uploaded = html! {
-        h1 { "Images" }
+        (title("Images", html! { @if visit.role.is_admin() { a .button .primary href=(UPLOAD) { "Upload image" } } }))
         (table(["Image", "Stored on", "File", "Disk size", "SHA-256", "Added (UTC)", ""], rows))
-        p .more { @if images.is_empty() { "No images. " } "An admin adds an image with " code { "gnt-os add NAME FILE-OR-URL" } "." }
+        p .more { @if images.is_empty() { "No images. " } "An admin uploads a disk or ISO image here, or with " code { "gnt-os add NAME FILE-OR-URL" } "." }
     };
     let definitions = section(
         "OS definitions",
@@ -43,6 +46,36 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
         loaded(&survey, "Asking the nodes", |it| definitions(visit, &it.nodes)),
     );
     Ok(Page::live("Images", Tab::IMAGES, vec![("images", uploaded), ("definitions", definitions)]))
+}
+
+/// Renders the form that `upload.js` enables and sends.
+pub(super) fn upload_page(visit: &PageRequest) -> Result<Page, Refusal> {
+    if !visit.role.is_admin() {
+        return Err(Refusal::forbidden("uploading an image requires the role admin"));
+    }
+    let content = html! {
+        h1 { "Upload image" }
+        p { "A disk image becomes the first disk of new instances, and an ISO image goes into a CD-ROM drive. Keep this page open meanwhile." }
+        noscript { p .error { "Uploads need JavaScript. Without it, use " code { "gnt-os add" } "." } }
+        form #upload .card method="post" action=(UPLOAD) {
+            fieldset disabled {
+                label { span { "File" } input type="file" name="file" required; small { "ISO, raw, qcow2, VMDK, VHDX, VDI or OVA, also compressed with xz, gzip or zstd" } }
+                label { span { "Name" } input name="name" required autocomplete="off" autocapitalize="off" spellcheck="false"; }
+                label { span { "SHA-256" } input name="sha256" pattern="[0-9a-fA-F]{64}" autocomplete="off"; small { "Optional: the 64 digits that the vendor publishes" } }
+                div .actions { button .primary { "Upload" } a .button href=(Tab::IMAGES.path) { "Back" } }
+            }
+            div .actions { progress hidden aria-label="Upload" {} span role="status" {} button #cancel type="button" hidden { "Cancel" } }
+        }
+        script type="module" src=(assets::address("upload.js")) {}
+    };
+    Ok(Page::still("Upload image", Tab::IMAGES, content))
+}
+
+fn create_from(visit: &PageRequest, image: &OsImage) -> Markup {
+    html! {
+        @if !is_iso(image) { (create(visit, &image.name)) }
+        @else if !visit.roles().is_restricted() { (CREATE.button_with(visit, "", CREATE.title, &[("os", "none"), ("iso", &image.name)])) }
+    }
 }
 
 fn create(visit: &PageRequest, os: &str) -> Markup {
