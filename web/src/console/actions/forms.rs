@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use maud::{Markup, html};
-use muster_client::words::text::size;
+use muster_client::{suggestions::is_iso, words::text::size};
 use muster_core::params::{BeParams, HvParams, NicParams, ParamChange, ParamDef, Params, RESET, ValueKind};
 
 use crate::{
@@ -33,6 +33,8 @@ pub(super) enum Kind {
     Password,
     /// Several lines.
     Lines,
+    /// A longer text, which starts as the current one.
+    Document,
     /// The name of an object; the browser suggests the existing ones.
     Name(Suggest),
     /// A project in which the user may create instances.
@@ -101,6 +103,7 @@ pub(super) enum Suggest {
     Nodes,
     Groups,
     Oses,
+    Isos,
     Networks,
     Pools,
     Projects,
@@ -143,8 +146,13 @@ impl Suggest {
                     let all = variants.chain(os.variants.is_empty().then(|| os.name.clone()));
                     names.extend(all.map(|name| (name, "OS definition".to_owned())));
                 }
-                names.extend(current.images.into_iter().map(|image| (image.name, "image".to_owned())));
+                let disks = current.images.into_iter().filter(|image| !is_iso(image));
+                names.extend(disks.map(|image| (image.name, "image".to_owned())));
                 names
+            }
+            Suggest::Isos => {
+                let images = data.oses_of_master().await?.images.into_iter();
+                images.filter(is_iso).map(|image| (image.name, String::new())).collect()
             }
             Suggest::Networks => data.networks().await?.into_iter().map(|it| (it.name, it.subnet)).collect(),
             Suggest::Pools => {
@@ -220,6 +228,10 @@ impl Field {
             Kind::Project => labelled(text(Some(format!("{:?}", Suggest::Projects)))),
             Kind::Name(kind) => labelled(text(Some(format!("{kind:?}")))),
             Kind::Lines => labelled(html! { textarea name=(name) rows="3" spellcheck="false" { (value) } }),
+            Kind::Document => {
+                let text = placeholder.filter(|_| !visit.has(name)).map_or(value, String::as_str);
+                labelled(html! { textarea name=(name) rows="10" { (text) } })
+            }
             Kind::Choice(choices) => labelled(select(name, value, placeholder, choices.iter().copied())),
             Kind::Switch => html! {
                 label .switch { input type="checkbox" name=(name) value="yes" checked[!value.is_empty()]; (self.label) } (hint)

@@ -19,8 +19,19 @@ use super::{
 };
 use crate::{answer::Refusal, console::ui::Tab};
 
-pub(crate) const ALL: &[&Action] =
-    &[&START, &SHUTDOWN, &REBOOT, &MIGRATE, &FAILOVER, &MODIFY, &REMOVE, &RESYNC, &ADD_TAGS, &REMOVE_TAGS];
+pub(crate) const ALL: &[&Action] = &[
+    &START,
+    &SHUTDOWN,
+    &REBOOT,
+    &MIGRATE,
+    &FAILOVER,
+    &MODIFY,
+    &REMOVE,
+    &RESYNC,
+    &ADD_TAGS,
+    &REMOVE_TAGS,
+    &EDIT_NOTES,
+];
 
 /// The actions that can be applied to several instances at once.
 pub(crate) const FOR_SELECTIONS: &[&Action] =
@@ -41,7 +52,7 @@ pub(crate) fn offered(instance: &v1::InstanceInfo) -> Vec<&'static Action> {
     if is_reachable && !instance.disks.is_empty() {
         actions.extend([&SNAPSHOT, &BACK_UP, &CLONE]);
     }
-    actions.push(&ADD_TAGS);
+    actions.extend([&ADD_TAGS, &EDIT_NOTES]);
     actions.retain(|action| action.name != REMOVE.name || !is_protected(instance));
     actions.sort_by_key(|action| action.is_harsh);
     actions
@@ -53,7 +64,7 @@ pub(crate) fn is_protected(instance: &v1::InstanceInfo) -> bool {
 }
 
 /// Whether another node has its disks.
-pub(crate) fn can_fail_over(instance: &v1::InstanceInfo) -> bool {
+fn can_fail_over(instance: &v1::InstanceInfo) -> bool {
     DiskTemplate::parse(&instance.disk_template).is_none_or(|template| template.reach() != Reach::Primary)
 }
 
@@ -289,5 +300,22 @@ pub(crate) const REMOVE_TAGS: Action = Action {
             object: Some(v1::TagObject { kind: "instance".to_owned(), name }),
             tags: form.words("tags"),
         }))
+    },
+};
+
+const EDIT_NOTES: Action = Action {
+    scope: Scope::Object(Tab::INSTANCES),
+    name: "notes",
+    title: "Edit notes",
+    about: "Everybody who can see the instance can read its notes. The guest is not affected.",
+    is_harsh: false,
+    row: &ops::InstanceModify::ROW,
+    fields: &[optional("notes", "Notes", "Plain text of at most 4,096 bytes", Kind::Document)],
+    operation: |instance, form| {
+        if !form.has("notes") {
+            return Err(Refusal::bad("the field notes is missing; an empty one removes the notes"));
+        }
+        let notes = Some(form.value("notes").to_owned());
+        Ok(Operation::InstanceModify(v1::InstanceModify { instance, notes, ..Default::default() }))
     },
 };

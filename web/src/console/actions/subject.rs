@@ -75,6 +75,7 @@ impl Subject {
         let instance = visit.data.instance(name).await?;
         self.is_offline = instance.status == "ERROR_nodeoffline";
         self.project = Some(instance.project.clone());
+        self.show([("notes", Some(instance.notes.clone()))]);
         self.show([("memory", Some(size(instance.memory_mib))), ("vcpus", Some(instance.vcpus.to_string()))]);
         self.show_parameters::<HvParams>(&HYPERVISOR, &instance.hv_params);
         self.show_parameters::<BeParams>(&BACKEND, &instance.be_params);

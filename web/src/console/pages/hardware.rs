@@ -14,7 +14,7 @@ use crate::console::{
         instances::{MODIFY, REBOOT, is_protected},
     },
     request::PageRequest,
-    ui::{Severity, badge, link, message, name, section, table},
+    ui::{Severity, badge, link, message, name, section, table, words},
 };
 
 fn changes(instance: &InstanceInfo) -> impl Iterator<Item = &PendingChange> {
@@ -29,7 +29,14 @@ pub(super) fn pending_mark(instance: &InstanceInfo, family: &str, key: &str) -> 
 }
 
 pub(super) fn pending(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
-    let rows = Vec::from_iter(changes(instance).map(|it| [&it.field, &it.running, &it.configured].map(name)));
+    let rows = Vec::from_iter(changes(instance).map(|it| {
+        [
+            words::setting(&it.field),
+            words::value(&it.field, &it.running),
+            words::value(&it.field, &it.configured),
+        ]
+        .map(name)
+    }));
     let apply = REBOOT.button_with(visit, &instance.name, "Apply with a reboot", &[("kind", "full")]);
     html! { @if !rows.is_empty() { (section("Pending until the next start", apply, table(["Setting", "Running", "Configured"], rows))) } }
 }
@@ -51,7 +58,10 @@ pub(super) fn disks(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
             },
         ]
     });
+    let value = |name| instance.hv_params.iter().find(|it| it.name == name).map_or("", |it| &it.value);
+    let drive = [("iso", value("cdrom_image_path")), ("boot", value("boot_order"))];
     let buttons = html! {
+        @if !visit.roles().is_restricted() { (devices::CDROM.button_with(visit, &instance.name, devices::CDROM.title, &drive)) }
         @if !instance.disks.is_empty() { @for action in [devices::ADD_DISK, devices::MOVE_DISKS] { (action.button(visit, &instance.name)) } }
     };
     section("Disks", buttons, table(["Disk", "Size", "Pool", "Replicas", ""], rows))
@@ -76,14 +86,17 @@ fn copy_state(copy: &MirrorInfo) -> Markup {
 pub(super) fn nics(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     let rows = instance.nics.iter().enumerate().map(|(index, nic)| {
         let (index, device) = (index.to_string(), &[("device", nic.uuid.as_str())]);
-        let params = resolved::<NicParams>(&nic.params).to_map();
-        let params: Vec<String> = params.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let mut params = resolved::<NicParams>(&nic.params).to_map();
+        let mode = params.remove("mode").unwrap_or_else(|| "user mode".to_owned());
+        let params = Vec::from_iter(
+            [mode].into_iter().chain(params.iter().map(|(name, value)| format!("{name} {value}"))),
+        );
         [
             html! { (name(nic.name.as_ref().unwrap_or(&index))) (pending_mark(instance, "nic", &index)) },
             name(&nic.mac),
             nic.ip.as_ref().map(name).unwrap_or_default(),
             nic.network.as_ref().map(|network| link("networks", network)).unwrap_or_default(),
-            name(if params.is_empty() { "mode=user".to_owned() } else { params.join(", ") }),
+            html! { (params.join(", ")) },
             html! {
                 (devices::EDIT_NIC.button_with(visit, &instance.name, "Edit", device))
                 (devices::REMOVE_NIC.button_with(visit, &instance.name, "Remove", device))
@@ -108,10 +121,19 @@ pub(super) fn parameters(visit: &PageRequest, instance: &InstanceInfo) -> Markup
     let families = [("hv", &instance.hv_params), ("be", &instance.be_params), ("os", &instance.os_params)];
     let rows = families.into_iter().flat_map(|(family, set)| {
         set.iter().map(move |it| {
-            let value = html! { (name(&it.value)) (pending_mark(instance, family, &it.name)) };
-            [name(format!("{family}/{}", it.name)), value, name(&it.source)]
+            let field = format!("{family}/{}", it.name);
+            let value =
+                html! { (name(words::value(&field, &it.value))) (pending_mark(instance, family, &it.name)) };
+            [name(words::setting(&field)), value, name(&it.source)]
         })
     });
     let edit = MODIFY.button_with(visit, &instance.name, "Edit parameters", &[]);
-    section("Parameters", edit, table(["Parameter", "Value", "Set by"], rows))
+    let rows = Vec::from_iter(rows);
+    html! {
+        details .folded {
+            summary { "Parameters (" (rows.len()) " set)" }
+            (table(["Parameter", "Value", "Set by"], rows))
+            p .actions { (edit) }
+        }
+    }
 }

@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 use muster_client::{
     fields,
-    words::text::{counted, size, visible_line},
+    words::text::{counted, size, visible, visible_line},
 };
-use muster_proto::v1::{FindJobsRequest, InstanceInfo, RestartInfo};
+use muster_proto::v1::{ExportInfo, FindJobsRequest, InstanceInfo, RestartInfo};
 
 use super::{
     backups,
@@ -21,45 +21,64 @@ use crate::{
             instances::{REMOVE_TAGS, is_protected},
             projects::MOVE_INSTANCE,
         },
-        request::{PageRequest, encoded},
+        request::{PageRequest, address, encoded},
         ui::{
-            Page, Severity, Tab, badge, facts, link, links, moment, name, section, status::instance_badge,
-            table, tags, text, title,
+            Page, Severity, Tab, badge, error, facts, link, links, moment, name, section,
+            status::instance_badge, table, tags, text, title,
         },
     },
 };
 
-const JOBS_MAX: usize = 10;
-const BACKUPS_MAX: usize = 5;
+const JOBS_MAX: usize = 5;
+/// With `history=long`. Each job costs a query.
+const LONG_HISTORY_JOBS_MAX: usize = 50;
+const BACKUPS_MAX: usize = 3;
 
 pub(super) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusal> {
     let instance = &visit.data.instance(name).await?;
     let visit = &visit.within(&instance.project);
     let (data, name) = (&visit.data, &instance.name);
     let (own_jobs, exports, agents) = tokio::join!(
-        data.jobs(FindJobsRequest { target: Some(name.clone()), ..Default::default() }),
+        history(visit, name),
         data.backups(Some(name)),
         data.agents(name, Vec::from_iter(has_real_guest(visit, instance).then(|| name.clone()))),
     );
     // Jobs cannot be listed without a majority, and the page is worth having without them.
-    let own_jobs = own_jobs
-        .map_or_else(|why| html! { p .error { (why.explain) } }, |all| jobs::rows(all.iter().take(JOBS_MAX)));
+    let own_jobs = own_jobs.unwrap_or_else(|why| section("History", html! {}, error(&why.explain)));
     let exports = exports?;
     let all_backups = html! { @if exports.len() > BACKUPS_MAX { a href={ "/console/backups/" (encoded(name)) } { "Show all " (exports.len()) } } };
+    let backups = backups::rows(visit, exports.iter().take(BACKUPS_MAX));
     let parts = vec![
         ("state", head(visit, instance)),
-        ("facts", about(visit, instance)),
+        ("facts", about(visit, instance, &exports)),
+        (
+            "notes",
+            html! { @if !instance.notes.is_empty() { p .notes aria-label="Notes" tabindex="0" { (visible(&instance.notes)) } } },
+        ),
         ("pending", hardware::pending(visit, instance)),
         ("usage", usage::render(visit, instance)),
         ("disks", hardware::disks(visit, instance)),
         ("nics", hardware::nics(visit, instance)),
         ("agent", agents.get(name).map(hardware::agent).unwrap_or_default()),
-        ("parameters", hardware::parameters(visit, instance)),
         ("snapshots", snapshots(visit, instance)),
-        ("backups", section("Backups", all_backups, backups::rows(visit, exports.iter().take(BACKUPS_MAX)))),
-        ("jobs", section("Recent jobs", html! {}, own_jobs)),
+        ("backups", html! { @if !exports.is_empty() { (section("Backups", all_backups, backups)) } }),
+        ("jobs", own_jobs),
+        ("parameters", hardware::parameters(visit, instance)),
     ];
     Ok(Page::live(name, Tab::INSTANCES, parts))
+}
+
+/// Renders the newest jobs of an instance, with what each requested.
+async fn history(visit: &PageRequest, name: &str) -> Result<Markup, Refusal> {
+    let is_long = visit.value("history") == "long";
+    let all =
+        visit.data.jobs(FindJobsRequest { target: Some(name.to_owned()), ..Default::default() }).await?;
+    let shown = all.iter().take(if is_long { LONG_HISTORY_JOBS_MAX } else { JOBS_MAX }).cloned();
+    let shown = visit.data.with_parameters(shown.collect()).await;
+    let more =
+        if is_long { address(Tab::JOBS.path, &[("q", name)]) } else { "?history=long#jobs".to_owned() };
+    let more = html! { @if all.len() > shown.len() { a href=(more) { "Show older jobs" } } };
+    Ok(section("History", more, jobs::rows(&shown)))
 }
 
 pub(super) fn has_real_guest(visit: &PageRequest, instance: &InstanceInfo) -> bool {
@@ -100,13 +119,15 @@ fn head(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     html! { (title(&instance.name, badges)) p .actions { (buttons(visit, instance)) } }
 }
 
-fn about(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+fn about(visit: &PageRequest, instance: &InstanceInfo, exports: &[ExportInfo]) -> Markup {
     let remove_tags =
         REMOVE_TAGS.button_with(visit, &instance.name, "Remove tags", &[("tags", &instance.tags.join(" "))]);
     let project = html! {
         (link("projects", &instance.project))
         @if visit.role.is_admin() { " " (MOVE_INSTANCE.button(visit, &instance.name)) }
     };
+    let cdrom = instance.hv_params.iter().find(|it| it.name == "cdrom_image_path");
+    let has_backup = exports.iter().any(|it| backups::protects(it) == Some(&instance.name));
     facts(vec![
         ("Paused", fields::pause_text(instance).and_then(text)),
         ("Automatic restarts", instance.restart.as_ref().map(restarts)),
@@ -117,9 +138,11 @@ fn about(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
         ("Memory", Some(html! { (size(instance.memory_mib)) (pending_mark(instance, "be", "maxmem")) })),
         ("vCPUs", Some(html! { (instance.vcpus) (pending_mark(instance, "be", "vcpus")) })),
         ("OS", text(&instance.os)),
+        ("CD-ROM", cdrom.and_then(|it| text(&it.value))),
         ("IP address", instance.ip.as_ref().and_then(text)),
         ("Uptime", usage::uptime(instance).and_then(text)),
         ("Created (UTC)", Some(moment(instance.created_ms))),
+        ("Backup", (!has_backup && !instance.disks.is_empty()).then(|| badge(Severity::Warning, "none"))),
         ("Tags", tags(&instance.tags).map(|tags| html! { (tags) (remove_tags) })),
     ])
 }
@@ -135,6 +158,9 @@ fn restarts(restart: &RestartInfo) -> Markup {
 }
 
 fn snapshots(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+    if instance.snapshots.is_empty() {
+        return html! {};
+    }
     let rows = instance.snapshots.iter().rev().map(|it| {
         let which = &[("name", it.name.as_str())];
         let buttons = html! {
@@ -150,6 +176,6 @@ fn snapshots(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
             buttons,
         ]
     });
-    let note = html! { @if instance.admin_up && !instance.snapshots.is_empty() { small { "To roll back, shut the instance down first." } } };
+    let note = html! { @if instance.admin_up { small { "To roll back, shut the instance down first." } } };
     section("Snapshots", note, table(["Snapshot", "Taken (UTC)", "Size", "Consistency", ""], rows))
 }

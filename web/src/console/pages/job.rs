@@ -17,7 +17,7 @@ use crate::{
     answer::Refusal,
     console::{
         request::PageRequest,
-        ui::{Page, Tab, capitalized, facts, link, message, moment, text},
+        ui::{Page, Tab, capitalized, facts, link, message, moment, text, words},
     },
 };
 
@@ -69,7 +69,7 @@ fn state(visit: &PageRequest, job: &Job) -> Markup {
             h1 { (capitalized(&job_title(job))) }
             (outcome(job))
         }
-        @if !job.parameters.is_empty() { p { "Requested: " (visible_line(&job.parameters)) } }
+        @if !job.parameters.is_empty() { p { "Requested: " (visible_line(&words::request(&job.parameters))) } }
         p .sentence {
             (sentence(job))
             @if let Some(other) = waits_for(job) { " " a href={ "/console/jobs/" (other) } { "View job " (other) } }
@@ -153,7 +153,7 @@ fn log(job: &Job) -> Markup {
             h2 { "Log (UTC)" }
             ol .log {
                 @for line in lines {
-                    li .(level(line.level())) { (moment(line.time_ms)) " " span { (visible_line(&line.text)) } }
+                    li .(level(line.level())) { (moment(line.time_ms)) " " span { (visible_line(&words::log_line(&line.text))) } }
                 }
             }
         }

@@ -10,7 +10,8 @@ use crate::{
     console::{
         request::PageRequest,
         ui::{
-            Column, List, Order, Page, Severity, Tab, badge, capitalized, message, moment, name, table, title,
+            Column, List, Order, Page, Severity, Tab, badge, capitalized, message, moment, name, table,
+            title, words,
         },
     },
 };
@@ -70,7 +71,9 @@ fn job_link(job: &Job) -> Markup {
 }
 
 fn details(job: &Job) -> Markup {
-    message(&script_words(job).map_or_else(|| sentence(job), |words| format!("{}. “{words}”", sentence(job))))
+    let outcome =
+        script_words(job).map_or_else(|| sentence(job), |words| format!("{}. “{words}”", sentence(job)));
+    html! { (message(&words::request(&job.parameters))) (message(&outcome)) }
 }
 
 fn deferral_times(job: &Job) -> Markup {

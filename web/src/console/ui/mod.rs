@@ -5,6 +5,7 @@ mod layout;
 mod list;
 pub(crate) mod status;
 mod widgets;
+pub(crate) mod words;
 
 pub(crate) use self::{
     layout::{Page, Tab, document, markup_for, plain, redirect},

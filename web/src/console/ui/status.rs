@@ -10,24 +10,31 @@ use super::{Severity, badge, link, links, table};
 pub(crate) fn of_instance(instance: &InstanceInfo) -> (Severity, &'static str) {
     match instance.status.as_str() {
         "running" if instance.degraded => (Severity::Warning, "running, replica out of sync"),
-        "running" => (Severity::Good, "running"),
-        "ADMIN_down" => (Severity::Off, "shut down"),
-        "ADMIN_offline" => (Severity::Off, "marked offline"),
-        "USER_down" => (Severity::Warning, "shut down by the guest"),
         "paused" => match fields::io_error(instance) {
             Some(error) if error.no_space => (Severity::Bad, "paused, storage full"),
             Some(_) => (Severity::Bad, "paused, I/O error"),
             None => (Severity::Warning, "paused"),
         },
-        "ERROR_crashed" => (Severity::Bad, "crashed"),
         "ERROR_down" if fields::is_down_with_host(instance) => (Severity::Bad, "shut down with its host"),
+        status => of_keyword(status).unwrap_or((Severity::Warning, "unknown")),
+    }
+}
+
+/// Translates a value of an instance's field `status`.
+pub(crate) fn of_keyword(status: &str) -> Option<(Severity, &'static str)> {
+    Some(match status {
+        "running" => (Severity::Good, "running"),
+        "ADMIN_down" => (Severity::Off, "shut down"),
+        "ADMIN_offline" => (Severity::Off, "marked offline"),
+        "USER_down" => (Severity::Warning, "shut down by the guest"),
+        "ERROR_crashed" => (Severity::Bad, "crashed"),
         "ERROR_down" => (Severity::Bad, "down, should be running"),
         "ERROR_up" => (Severity::Bad, "running, should be down"),
         "ERROR_wrongnode" => (Severity::Bad, "running on the wrong node"),
         "ERROR_nodedown" => (Severity::Bad, "node unreachable"),
         "ERROR_nodeoffline" => (Severity::Bad, "node offline"),
-        _ => (Severity::Warning, "unknown"),
-    }
+        _ => return None,
+    })
 }
 
 pub(crate) fn instance_badge(instance: &InstanceInfo) -> Markup {
