@@ -1,18 +1,18 @@
 //! The backup pages: schedules, the newest backup of each instance, and all backups of one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use maud::{Markup, html};
 use muster_client::{
     fields::byte_count,
     words::text::{counted, size},
 };
-use muster_proto::v1::{ExportInfo, ScheduleInfo, ScheduledBackup, TextList};
+use muster_proto::v1::{ExportInfo, InstanceInfo, ScheduleInfo, ScheduledBackup, TextList};
 
 use crate::{
     answer::Refusal,
     console::{
-        actions::backups::{ADD_SCHEDULE, EDIT_SCHEDULE, REMOVE, REMOVE_SCHEDULE, RESTORE, VERIFY},
+        actions::backups::{ADD_SCHEDULE, BACK_UP, EDIT_SCHEDULE, REMOVE, REMOVE_SCHEDULE, RESTORE, VERIFY},
         request::PageRequest,
         ui::{
             Column, List, Order, Page, Severity, Tab, badge, link, message, moment, name, section, table,
@@ -21,12 +21,17 @@ use crate::{
     },
 };
 
+/// The search word for instances without a backup.
+const UNPROTECTED: &str = "unprotected";
+
 /// The backup state of one instance, which may be gone.
 #[derive(Default)]
 struct State<'a> {
     newest: Option<&'a ExportInfo>,
     /// Its entry in a schedule; a failing one, if there is any.
     scheduled: Option<&'a ScheduledBackup>,
+    /// Whether it has disks, and no backup of them.
+    is_unprotected: bool,
 }
 
 impl State<'_> {
@@ -44,6 +49,13 @@ impl State<'_> {
         }
     }
 
+    fn newest_cell(&self) -> Markup {
+        html! {
+            @if self.is_unprotected { (badge(Severity::Warning, "no backup")) " " }
+            @if let Some(export) = self.newest { (taken(export)) }
+        }
+    }
+
     fn detail(&self) -> &str {
         self.scheduled.map_or("", |it| &it.detail)
     }
@@ -53,10 +65,20 @@ impl State<'_> {
     }
 }
 
-pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
-    let (schedules, exports) = tokio::try_join!(visit.data.schedules(), visit.data.backups(None))?;
+/// Returns the present instance that can be restored from a backup. Older releases recorded only a name.
+pub(super) fn protects(export: &ExportInfo) -> Option<&String> {
+    let by_name = export.owner_uuid.is_none().then_some(&export.instance);
+    export.owner.as_ref().or(by_name).filter(|_| !export.missing)
+}
+
+/// Lists the states by instance: failing schedules first, and then the instances without a backup.
+fn states<'a>(
+    instances: &'a [InstanceInfo],
+    exports: &'a [ExportInfo],
+    schedules: &'a [ScheduleInfo],
+) -> Vec<(&'a String, State<'a>)> {
     let mut states: BTreeMap<&String, State<'_>> = BTreeMap::new();
-    for export in &exports {
+    for export in exports {
         let state = states.entry(export.owner.as_ref().unwrap_or(&export.instance)).or_default();
         let rank = |it: &&ExportInfo| (it.owner.is_some(), !it.missing, it.created_ms);
         state.newest = state.newest.into_iter().chain([export]).max_by_key(rank);
@@ -67,8 +89,24 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
             state.scheduled = Some(entry);
         }
     }
+    let protected = HashSet::<_>::from_iter(exports.iter().filter_map(protects));
+    for instance in instances.iter().filter(|it| !it.disks.is_empty() && !protected.contains(&it.name)) {
+        states.entry(&instance.name).or_default().is_unprotected = true;
+    }
     let mut states = Vec::from_iter(states);
-    states.sort_by_key(|(_, state)| state.severity() != Severity::Bad);
+    states.sort_by_key(|(_, state)| (state.severity() != Severity::Bad, !state.is_unprotected));
+    states
+}
+
+pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
+    let data = &visit.data;
+    let (schedules, exports, instances) =
+        tokio::try_join!(data.schedules(), data.backups(None), data.instances())?;
+    let states = states(&instances, &exports, &schedules);
+    let unprotected = states.iter().filter(|(_, it)| it.is_unprotected).count();
+    let warning = html! {
+        @if unprotected > 0 { a href={ "?q=" (UNPROTECTED) } { (badge(Severity::Warning, &format!("{} without a backup", counted(unprotected, "instance")))) } }
+    };
     let mut columns: Vec<Column<(&String, State<'_>)>> = vec![
         Column::new("name", "Instance", |(name, _)| link("backups", name), |(name, _)| Order::text(name)),
         Column::new(
@@ -80,7 +118,7 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
         Column::new(
             "time",
             "Newest backup (UTC)",
-            |(_, it)| it.newest.map_or(name("none"), taken),
+            |(_, it)| it.newest_cell(),
             |(_, it)| Order::number(it.newest.map_or(0, |it| it.created_ms)),
         ),
         Column::new("node", "Stored on", |(_, it)| name(it.node()), |(_, it)| Order::text(it.node())),
@@ -92,24 +130,24 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
     let list = List {
         what: "instance",
         columns: &columns,
-        found_by: |(name, it)| [name.as_str(), it.status(), it.node()].join(" "),
+        found_by: |(name, it)| {
+            [name.as_str(), it.status(), it.node(), if it.is_unprotected { UNPROTECTED } else { "" }]
+                .join(" ")
+        },
     };
     let columns = ["Schedule", "Selects", "Stored on", "Keeps", "Next run (UTC)", ""];
     let schedules = table(columns, schedules.iter().filter_map(|it| schedule(visit, it)));
+    let back_up = |(name, state): &(&String, State<'_>)| {
+        let instance = instances.iter().find(|it| state.is_unprotected && it.name == **name);
+        instance.map(|it| BACK_UP.button(&visit.within(&it.project), name)).unwrap_or_default()
+    };
     let mut parts = vec![
-        ("title", title("Backups", html! {})),
+        ("title", title("Backups", warning)),
         (
             "schedules",
             html! { (section("Schedules", ADD_SCHEDULE.button(visit, ""), schedules)) (ADD_SCHEDULE.admin_note(visit)) },
         ),
-        (
-            "rows",
-            section(
-                if is_confined { "Instances with a backup" } else { "Instances with a backup or a schedule" },
-                html! {},
-                list.render(visit, &states, |_| html! {}),
-            ),
-        ),
+        ("rows", section("Instances", html! {}, list.render(visit, &states, back_up))),
     ];
     parts.retain(|(id, _)| *id != "schedules" || !is_confined);
     Ok(Page::live("Backups", Tab::BACKUPS, parts))
