@@ -2,15 +2,18 @@
 
 use std::sync::Arc;
 
+use futures::{StreamExt, stream};
 use muster_client::{Master, ask};
+use muster_core::search::Search;
 use muster_proto::{
     transport::Role,
     v1::{
-        ClusterInfo, ExportInfo, FindExportsRequest, FindJobsRequest, GetClusterRequest, GetJobRequest,
-        GroupInfo, InstanceInfo, Job, JobStatus, ListAccessRequest, ListAccessResponse, ListExportsRequest,
-        ListGroupsRequest, ListInstancesRequest, ListJobsRequest, ListNetworksRequest, ListNodesRequest,
-        ListProjectsRequest, ListSchedulesRequest, NetworkInfo, NodeInfo, ProjectInfo, ScheduleInfo,
-        SearchAuditRequest, SearchAuditResponse, SummarizeRequest,
+        ClusterInfo, ExportInfo, FindExportsRequest, FindInstancesRequest, FindInstancesResponse,
+        FindJobsRequest, GetClusterRequest, GetJobRequest, GroupInfo, InstanceInfo, Job, JobStatus,
+        ListAccessRequest, ListAccessResponse, ListExportsRequest, ListGroupsRequest, ListInstancesRequest,
+        ListJobsRequest, ListNetworksRequest, ListNodesRequest, ListProjectsRequest, ListSchedulesRequest,
+        NetworkInfo, NodeInfo, ProjectInfo, ScheduleInfo, SearchAuditRequest, SearchAuditResponse,
+        SummarizeRequest,
     },
 };
 use tonic::{Code, Response, Status};
@@ -21,6 +24,9 @@ use crate::{
     auth::{Credential, User},
     console::rights::{Rights, Roles, role_named},
 };
+
+/// Jobs that one page reads at a time.
+const JOB_QUERIES_MAX: usize = 5;
 
 /// One user's access to the cluster, for one page.
 #[derive(Clone)]
@@ -136,6 +142,24 @@ impl Source {
         }
     }
 
+    /// Searches the instances for `text`, of which `search` is the parsed form.
+    pub(crate) async fn find_instances(
+        &self,
+        text: &str,
+        search: &Search,
+    ) -> Result<FindInstancesResponse, Refusal> {
+        let request = FindInstancesRequest { text: text.to_owned() };
+        let found =
+            query(&self.master, request, async |master, it| master.summaries().find_instances(it).await)
+                .await;
+        let full = async {
+            let mut instances = list_instances(&self.master, ListInstancesRequest::default()).await?;
+            instances.retain(|it| search.matches(it.tags.iter().chain(&it.ip).chain([&it.name])));
+            Ok(FindInstancesResponse { total: instances.len().try_into().unwrap_or(u64::MAX), instances })
+        };
+        Ok(or_full(found, full).await?)
+    }
+
     pub(crate) async fn instance(&self, name: &str) -> Result<InstanceInfo, Refusal> {
         let request = ListInstancesRequest { names: vec![name.to_owned()], ..Default::default() };
         only(list_instances(&self.master, request).await)
@@ -204,6 +228,15 @@ impl Source {
             query(&self.master, GetJobRequest { id }, async |master, it| master.jobs().get_job(it).await)
                 .await;
         only(job.map(|job| vec![job]))
+    }
+
+    /// Adds the parameters, which a listing omits, to the jobs whose records can be read.
+    pub(crate) async fn with_parameters(&self, jobs: Vec<Job>) -> Vec<Job> {
+        let completed = stream::iter(jobs).map(|job| async move {
+            let whole = self.job(&job.id.to_string()).await;
+            Job { parameters: whole.map(|it| it.parameters).unwrap_or_default(), ..job }
+        });
+        completed.buffered(JOB_QUERIES_MAX).collect().await
     }
 
     /// Lists the backups of an instance, or the newest one of each instance; the newest first.

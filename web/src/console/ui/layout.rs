@@ -38,25 +38,56 @@ impl Tab {
     pub(crate) const PROJECTS: Tab = Tab { title: "Projects", path: "/console/projects" };
     pub(crate) const ACCESS: Tab = Tab { title: "Access", path: "/console/access" };
     pub(crate) const AUDIT: Tab = Tab { title: "Audit", path: "/console/audit" };
+    pub(crate) const PROBLEMS: Tab = Tab { title: "Problems", path: "/console/problems" };
+    pub(crate) const NOTIFICATIONS: Tab = Tab { title: "Notifications", path: "/console/notifications" };
+    pub(crate) const SEARCH: Tab = Tab { title: "Search", path: "/console/search" };
+    pub(crate) const HELP: Tab = Tab { title: "Help", path: "/console/help/console-pages" };
 
     /// Finds the tab at `/console/NAME`.
     pub(crate) fn named(name: &str) -> Option<Tab> {
-        NAVIGATION.into_iter().find(|tab| tab.path.strip_prefix("/console/") == Some(name))
+        NAVIGATION
+            .into_iter()
+            .chain([Tab::NOTIFICATIONS, Tab::SEARCH])
+            .find(|tab| tab.path.strip_prefix("/console/") == Some(name))
+    }
+
+    /// Returns the page of the manual that explains it, and perhaps a section.
+    fn help(self) -> &'static str {
+        match self {
+            Tab::INSTANCES => "console-pages#instances",
+            Tab::PROBLEMS => "console-pages#problems",
+            Tab::SEARCH => "console-pages#search",
+            Tab::NODES => "nodes",
+            Tab::NETWORKS => "networks",
+            Tab::POOLS => "pools",
+            Tab::IMAGES => "images",
+            Tab::BACKUPS => "instance-backups",
+            Tab::BALANCE => "balancing",
+            Tab::MAINTENANCE => "maintenance",
+            Tab::JOBS => "jobs",
+            Tab::DEFERRED => "hooks/policy",
+            Tab::HOOKS => "hooks/writing",
+            Tab::PROJECTS => "teams",
+            Tab::ACCESS => "access",
+            Tab::AUDIT => "audit",
+            _ => "console-pages",
+        }
     }
 
     /// Whether the master answers the queries of its pages for a user.
     pub(crate) fn is_open_to(self, roles: &Roles) -> bool {
         match self {
             Tab::OVERVIEW => true,
-            Tab::AUDIT => roles.cluster.is_admin(),
+            Tab::AUDIT | Tab::NOTIFICATIONS => roles.cluster.is_admin(),
             Tab::NODES | Tab::BALANCE | Tab::MAINTENANCE | Tab::HOOKS => !roles.is_confined(),
             _ => roles.highest() != Role::None,
         }
     }
 }
 
-const NAVIGATION: [Tab; 15] = [
+const NAVIGATION: [Tab; 16] = [
     Tab::OVERVIEW,
+    Tab::PROBLEMS,
     Tab::INSTANCES,
     Tab::NODES,
     Tab::NETWORKS,
@@ -103,6 +134,12 @@ pub(crate) fn document(visit: &PageRequest, page: &Page, address: &str) -> Respo
         a .skip href="#main" { "Skip to content" }
         header {
             a .brand href="/console" { "Muster" @if !visit.data.cluster.name.is_empty() { " · " (visit.data.cluster.name) } }
+            @if Tab::SEARCH.is_open_to(visit.roles()) {
+                form .find action=(Tab::SEARCH.path) role="search" {
+                    input type="search" name="find" value=(visit.value("find")) placeholder="Search the cluster" aria-label="Search the cluster";
+                }
+            }
+            a href={ "/console/help/" (page.tab.help()) } { "Help" }
             form .person method="post" action="/console/logout" {
                 span { (visible_line(&visit.data.rights.name)) span .role { " (" (visit.roles().summary()) ")" } }
                 button .quiet { "Log out" }
