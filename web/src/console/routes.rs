@@ -18,6 +18,7 @@ const GET: &[&str] = &[
     "balance",
     "batch",
     "deferred",
+    "help/**",
     "hooks",
     "hooks/explain",
     "hooks/runs",
@@ -38,13 +39,17 @@ const GET: &[&str] = &[
     "networks/*",
     "nodes",
     "nodes/*",
+    "notifications",
     "pools",
     "pools/*",
     "problems",
     "projects",
     "projects/*",
+    "search",
+    "silence",
     "sso",
     "sso/callback",
+    "upload-image",
     "vendor/**",
 ];
 const POST: &[&str] = &[
@@ -55,6 +60,10 @@ const POST: &[&str] = &[
     "jobs/*/retry",
     "login",
     "logout",
+    "silence",
+    "test-target",
+    "unsilence",
+    "upload-image",
     "watcher",
 ];
 

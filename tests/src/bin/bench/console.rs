@@ -20,7 +20,7 @@ const PAGES: &str = "? problems instances instances?sort=cpu instances?q=10.0.1 
                      instances/@/migrate instances/@/screen new-instance new-instance?name=new&os=none \
                      selection/reboot?instance=@ nodes nodes/node2 nodes/node2/evacuate networks networks/bench pools \
                      pools/file images backups backups/@ balance balance?attempt=1 maintenance jobs jobs?q=error jobs/1 \
-                     batch?jobs=1,2 deferred hooks hooks/runs";
+                     batch?jobs=1,2 deferred hooks hooks/runs search?find=10.0.1 problems?check=1";
 /// The mark of a page that waits for a slow query.
 const INCOMPLETE: &str = "aria-busy";
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(300);

@@ -16,15 +16,18 @@ mod forms;
 pub(crate) mod instances;
 pub(crate) mod networks;
 pub(crate) mod nodes;
+mod problems;
 pub(crate) mod projects;
 mod secrets;
 pub(crate) mod storage;
 mod subject;
 mod submit;
+mod upload;
 
 pub(crate) use self::{
     action::Action,
     confirm::{SELECTION_MAX, page, paths},
     explain::directory_heading,
     submit::submit,
+    upload::upload,
 };

@@ -17,7 +17,7 @@ use super::{
     access::ADD_TOKEN,
     batch::{self, Batch, request},
     confirm::{Confirmation, IN_TURN, Target},
-    secrets,
+    problems, secrets,
 };
 use crate::{
     answer::{Body, Refusal},
@@ -57,6 +57,9 @@ pub(crate) async fn submit(visit: &PageRequest, path: &[&str]) -> Result<Respons
             let ended = answer(master.access().end_sessions(request)).await?.ended;
             Ok(redirect(&format!("{}?ended={ended}", Tab::ACCESS.path), None))
         }
+        ["silence"] => problems::silence(visit).await,
+        ["unsilence"] => problems::unsilence(visit).await,
+        ["test-target"] => problems::test_target(visit).await,
         ["balance"] => run_plan(visit).await,
         _ => {
             let confirmation = Confirmation::find(visit, path).await?;

@@ -12,7 +12,7 @@ use muster_host::{
     tasks::{self, Task},
 };
 use muster_proto::v1::{
-    ListHookRunsResponse, ListNodeHooksResponse, ListNodeOsesResponse, ListPoolsResponse, VerifyResponse,
+    ListHookRunsResponse, ListNodeHooksResponse, ListNodeOsesResponse, ListPoolsResponse,
 };
 use tokio::{sync::watch, time::sleep};
 
@@ -20,7 +20,7 @@ use super::{
     cache::Cache,
     history::History,
     queries::instance_summaries,
-    surveys::{AgentReports, Plan},
+    surveys::{AgentReports, FullCheck, Plan},
 };
 
 /// The pause between two samples is this many times the duration of one, within limits: nodes report every 10 s, and each
@@ -31,7 +31,7 @@ const SAMPLE_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// The caches and the history.
 pub(crate) struct Shared {
-    pub(super) findings: Cache<VerifyResponse>,
+    pub(super) findings: Cache<FullCheck>,
     pub(super) oses: Cache<ListNodeOsesResponse>,
     pub(super) pools: Cache<ListPoolsResponse>,
     pub(super) hooks: Cache<ListNodeHooksResponse>,

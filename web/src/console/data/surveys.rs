@@ -3,6 +3,8 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use muster_client::Master;
+use muster_core::verify::VerifyCode;
+use muster_host::wall_clock_ms;
 use muster_proto::v1::{
     AgentReport, BalancePlan, ListHookRunsRequest, ListHookRunsResponse, ListInstancesRequest,
     ListNodeHooksRequest, ListNodeHooksResponse, ListNodeOsesRequest, ListNodeOsesResponse, ListPoolsRequest,
@@ -39,6 +41,12 @@ pub(crate) struct Plan {
     pub(crate) moves: BalancePlan,
 }
 
+/// The result of a verification.
+pub(crate) struct FullCheck {
+    pub(crate) started_ms: u64,
+    pub(crate) found: VerifyResponse,
+}
+
 impl Source {
     /// Returns a cache key that only users who see the same objects share.
     fn key(&self, query: &str) -> String {
@@ -70,9 +78,35 @@ impl Source {
         cache.get(&self.key(""), wanted, async move { Ok(query(&master, R::default(), call).await?) }).await
     }
 
-    pub(crate) async fn findings(&self) -> Cached<VerifyResponse> {
-        let call = |master: Master, it: VerifyRequest| async move { master.queries().verify(it).await };
-        self.survey(&self.shared.findings, AGE_MAX, call).await
+    /// Returns a verification that started at or after a time. All users share one, so requests cannot pile up.
+    pub(crate) async fn full_check(&self, since_ms: u64) -> Cached<FullCheck> {
+        if since_ms > wall_clock_ms() {
+            return Some(Err(Refusal::bad(format!(
+                "the time {since_ms} is in the future: run the check again"
+            ))));
+        }
+        self.latest_check(since_ms)
+            .await
+            .filter(|check| !check.as_ref().is_ok_and(|it| it.started_ms < since_ms))
+    }
+
+    /// Returns the last verification, and starts another if that one was requested before `since_ms`.
+    pub(super) async fn latest_check(&self, since_ms: u64) -> Cached<FullCheck> {
+        let master = self.master.clone();
+        let fetch = async move {
+            let started_ms = wall_clock_ms();
+            let call = |master: Master, it| async move { master.queries().verify(it).await };
+            let mut found = query(&master, VerifyRequest {}, call).await?;
+            // Masters before 0.3.0 send only the code.
+            for finding in found.findings.iter_mut().filter(|it| it.title.is_empty()) {
+                let code = VerifyCode::parse(&finding.code);
+                let (title, remedy) = code.map_or(("Other problem", ""), |it| (it.title(), it.remedy()));
+                (finding.title, finding.remedy) = (title.to_owned(), remedy.to_owned());
+            }
+            Ok(FullCheck { started_ms, found })
+        };
+        let wanted = Freshness { age_max: Duration::MAX, version: since_ms, wait_max: self.wait_max() };
+        self.shared.findings.get(&self.key(""), wanted, fetch).await
     }
 
     pub(crate) async fn oses(&self) -> Cached<ListNodeOsesResponse> {

@@ -8,16 +8,16 @@ use std::{
 use maud::{Markup, html};
 use muster_client::words::text::size;
 use muster_core::verify::VerifyCode;
-use muster_proto::v1::{InstanceInfo, NodeInfo, VerifyFinding};
+use muster_proto::v1::{ClusterInfo, InstanceInfo, NodeInfo, VerifyFinding};
 
 use crate::console::{
     request::encoded,
     ui::{Severity, badge, link, status},
 };
 
-/// With more, the bars are small, and the instances in them have no labels or links.
-const DETAILED_NODES_MAX: usize = 40;
-const DETAILED_INSTANCES_MAX: usize = 1500;
+/// With more, the bars are small, and do not show single instances.
+const DETAILED_NODES_MAX: u32 = 40;
+const DETAILED_INSTANCES_MAX: u32 = 1500;
 /// An instance has a label if it takes at least one in so many parts of the scale.
 const LABEL_SHARE: u64 = 22;
 
@@ -33,7 +33,17 @@ struct Bar<'a> {
     fails_n1: bool,
 }
 
-pub(super) fn render(nodes: &[NodeInfo], instances: &[InstanceInfo], findings: &[VerifyFinding]) -> Markup {
+/// Whether the map of a cluster shows each instance.
+pub(super) fn is_detailed(cluster: &ClusterInfo) -> bool {
+    cluster.nodes <= DETAILED_NODES_MAX && cluster.instances <= DETAILED_INSTANCES_MAX
+}
+
+/// Renders the map; without `instances`, from the totals of the nodes.
+pub(super) fn render(
+    nodes: &[NodeInfo],
+    instances: Option<&[InstanceInfo]>,
+    findings: &[&VerifyFinding],
+) -> Markup {
     let failing: HashSet<_> = findings
         .iter()
         .filter(|it| it.code == VerifyCode::NodeNPlusOne.as_str())
@@ -41,30 +51,35 @@ pub(super) fn render(nodes: &[NodeInfo], instances: &[InstanceInfo], findings: &
         .collect();
     let mut by_node: HashMap<&String, Vec<&InstanceInfo>> = HashMap::new();
     // As in placement, an instance that is marked offline takes no memory.
-    for instance in instances.iter().filter(|it| !it.admin_offline) {
+    for instance in instances.unwrap_or_default().iter().filter(|it| !it.admin_offline) {
         by_node.entry(&instance.primary).or_default().push(instance);
     }
     let bars = nodes.iter().map(|node| {
         Bar::new(node, by_node.remove(&node.name).unwrap_or_default(), failing.contains(&node.name))
     });
     let mut bars = Vec::from_iter(bars);
-    let is_detailed = nodes.len() <= DETAILED_NODES_MAX && instances.len() <= DETAILED_INSTANCES_MAX;
+    let is_detailed = instances.is_some();
+    let keys: &[_] = if is_detailed {
+        &[("good", "running"), ("off", "stopped"), ("warning", "degraded"), ("bad", "failed")]
+    } else {
+        &[("good", "assigned to instances")]
+    };
     // In a large map, the nodes that need a look come first.
-    bars.sort_by_key(|bar| {
+    bars.sort_by_cached_key(|bar| {
         (&bar.node.group, (!is_detailed).then(|| (bar.badges().is_empty(), Reverse(bar.used))))
     });
     let scale = bars.iter().map(|bar| bar.needed().max(bar.limit.unwrap_or(0))).max().unwrap_or(0).max(1);
     html! {
         div .heading {
             h2 { "Memory by node" }
-            @for (class, label) in [("good", "running"), ("off", "stopped"), ("warning", "degraded"), ("bad", "failed"), ("reserve", "N+1 reserve")] {
+            @for (class, label) in keys.iter().chain(&[("reserve", "N+1 reserve")]) {
                 span class={ "key as-" (class) } { (label) }
             }
         }
         div .map .compact[!is_detailed] {
             @for group in bars.chunk_by(|one, next| one.node.group == next.node.group) {
                 @if group.len() < bars.len() { h3 { "Group " (group[0].node.group) } }
-                @for bar in group { (bar.render(scale, if is_detailed { bar.labelled(scale) } else { bar.outlines(scale) })) }
+                @for bar in group { (bar.render(scale, if is_detailed { bar.labelled(scale) } else { bar.total(scale) })) }
             }
         }
     }
@@ -88,6 +103,7 @@ impl<'a> Bar<'a> {
             instances.push((used, instance));
             used += instance.memory_mib + overhead;
         }
+        let used = if instances.is_empty() { extra } else { used };
         Self { node, instances, overhead, used, limit: node.commit_limit.map(|it| it.memory_mib), fails_n1 }
     }
 
@@ -139,16 +155,9 @@ impl<'a> Bar<'a> {
         }
     }
 
-    /// Draws neighbouring instances of one colour as a single path, which keeps the document small.
-    fn outlines(&self, scale: u64) -> Markup {
-        let severity = |instance| status::of_instance(instance).0;
-        html! {
-            svg viewBox={ "0 0 " (scale) " 1" } preserveAspectRatio="none" {
-                @for run in self.instances.chunk_by(|one, next| severity(one.1) == severity(next.1)) {
-                    path class={ "as-" (severity(run[0].1).class()) } d={ @for (offset, it) in run { "M" (offset) " 0v1h" (it.memory_mib + self.overhead) "V0" } } {}
-                }
-            }
-        }
+    /// Draws all instances as one block, in the colour of the node.
+    fn total(&self, scale: u64) -> Markup {
+        html! { rect class={ "as-" (status::of_node(self.node).0.class()) } width=(percent(self.used, scale)) height="100%" {} }
     }
 }
 
@@ -171,8 +180,8 @@ mod tests {
         let instances = [(90, false), (390, false), (999, true)].map(|(memory_mib, admin_offline)| {
             InstanceInfo { memory_mib, admin_offline, ..Default::default() }
         });
-        assert!(!render(&[node(300)], &instances, &[]).0.contains("at risk"));
-        let html = render(&[node(500)], &instances, &[]).0;
+        assert!(!render(&[node(300)], Some(&instances), &[]).0.contains("at risk"));
+        let html = render(&[node(500)], Some(&instances), &[]).0;
         for part in [
             r#"x="0.00%" width="40.00%""#,
             r#"x="40.00%" width="10.00%""#,
@@ -182,7 +191,7 @@ mod tests {
         ] {
             assert!(html.contains(part), "{part}: {html}");
         }
-        let large = render(&vec![node(0); DETAILED_NODES_MAX + 1], &instances, &[]).0;
-        assert!(large.contains("M0 0v1h400V0M400 0v1h100V0"), "{large}");
+        let large = render(&[node(0)], None, &[]).0;
+        assert!(large.contains(r#"width="62.50%""#), "{large}");
     }
 }

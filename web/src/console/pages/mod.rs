@@ -1,10 +1,12 @@
 //! The pages. `routes` maps a path to its page.
 
 mod access;
+mod attention;
 mod audit;
 mod backups;
 mod balance;
 mod hardware;
+mod help;
 mod hooks;
 mod images;
 mod instance;
@@ -17,12 +19,15 @@ mod map;
 mod matrix;
 mod networks;
 mod nodes;
+mod notifications;
 mod overview;
 mod pools;
 mod problems;
 mod projects;
 mod remedies;
 mod routes;
+mod search;
+mod silences;
 mod usage;
 
 pub(crate) use self::routes::Pages;

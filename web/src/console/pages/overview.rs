@@ -1,18 +1,20 @@
 //! The overview page: the health of the cluster, with problems and their remedies first.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
-use muster_client::{Master, ask, fields, words::text::counted};
+use muster_client::{Master, ask, words::text::counted};
 use muster_host::wall_clock_ms;
 use muster_proto::v1::{
-    InstanceInfo, Job, JobStatus, ListPendingRequest, NodeInfo, PendingNode, VerifyResponse,
+    ClusterCapacity, ClusterStatus, Job, JobStatus, ListPendingRequest, NodeInfo, PendingNode,
 };
 
-use super::{jobs, map, problems, projects};
+use super::{attention, jobs, map, problems, projects};
 use crate::{
     answer::Refusal,
     console::{
         request::{PageRequest, address},
-        ui::{Page, Severity, Tab, badge, loaded, section, status, title, usage},
+        ui::{Page, Severity, Tab, badge, section, status, title, usage},
     },
 };
 
@@ -21,26 +23,23 @@ const RECENT_MS: u64 = 24 * 3600 * 1000;
 const FAILED_MAX: usize = 5;
 const ACTIVE_MAX: usize = 20;
 const PROJECTS_MAX: usize = 10;
-const TROUBLED_MAX: usize = 20;
 
 pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     let data = &visit.data;
-    let (instances, nodes, jobs) =
-        tokio::try_join!(data.instances(), data.nodes(), data.unsuccessful_jobs())?;
+    let instances =
+        async { if map::is_detailed(&data.cluster) { data.instances().await.map(Some) } else { Ok(None) } };
+    let (status, instances, nodes, jobs) =
+        tokio::try_join!(data.status(), instances, data.nodes(), data.unsuccessful_jobs())?;
     let pending = if visit.may_change() { pending(visit).await? } else { Vec::new() };
-    // Last, because a refresh would compete with the other queries.
-    let cached = data.findings().await;
-    let found = cached.as_ref().and_then(|result| result.as_deref().ok());
+    let present = problems::with_consequences(&status).into_iter().filter(|it| !it.is_clearing());
+    let findings = Vec::from_iter(present.map(|it| it.finding));
     let (active, failed) = active_and_failed(&jobs);
     let parts = vec![
-        ("state", title(&data.cluster.name, found.map(health).unwrap_or_default())),
-        ("counts", counts(&nodes, &instances, active.len())),
-        (
-            "findings",
-            loaded(&cached, problems::CHECKING, |found| problems::summary(visit, found, &instances)),
-        ),
+        ("state", title(&data.cluster.name, problems::health(&status))),
+        ("counts", counts(&status, &nodes, active.len())),
+        ("findings", attention::render(visit, &status)),
         ("pending", waiting(&pending)),
-        ("map", map::render(&nodes, &instances, found.map_or(&[], |found| &found.findings))),
+        ("map", map::render(&nodes, instances.as_deref(), &findings)),
         ("jobs", some_jobs("Jobs running or waiting", &active, ACTIVE_MAX)),
         ("failed", some_jobs("Failed in the last 24 hours", &failed, FAILED_MAX)),
     ];
@@ -57,27 +56,16 @@ pub(super) async fn of_projects(visit: &PageRequest) -> Result<Page, Refusal> {
         return Ok(Page::still("No access yet", Tab::OVERVIEW, content));
     }
     let data = &visit.data;
-    let (all, instances, jobs) =
-        tokio::try_join!(data.projects(), data.instances(), data.unsuccessful_jobs())?;
+    let (all, status, jobs) = tokio::try_join!(data.projects(), data.status(), data.unsuccessful_jobs())?;
     let (active, failed) = active_and_failed(&jobs);
-    let troubled = instances
-        .into_iter()
-        .filter(|it| matches!(status::of_instance(it).0, Severity::Bad | Severity::Warning));
-    let troubled = Vec::from_iter(troubled.take(TROUBLED_MAX));
     let summaries = html! {
         @for project in all.iter().take(PROJECTS_MAX) { (projects::summary(visit, project)) }
         @if all.len() > PROJECTS_MAX { p { a href=(Tab::PROJECTS.path) { "Show all " (all.len()) " projects" } } }
     };
-    let findings = html! {
-        @if !troubled.is_empty() {
-            @let all = html! { a href="/console/instances?status=problem" { "Show in the instance list" } };
-            (section("Needs attention", all, status::instance_table(&troubled)))
-        }
-    };
     let parts = vec![
-        ("state", title(&data.cluster.name, html! {})),
+        ("state", title(&data.cluster.name, problems::health(&status))),
+        ("findings", attention::render(visit, &status)),
         ("projects", summaries),
-        ("findings", findings),
         ("jobs", some_jobs("Jobs running or waiting", &active, ACTIVE_MAX)),
         ("failed", some_jobs("Failed in the last 24 hours", &failed, FAILED_MAX)),
     ];
@@ -100,46 +88,48 @@ async fn pending(visit: &PageRequest) -> Result<Vec<PendingNode>, Refusal> {
     Ok(ask(&visit.data.master, list).await?.nodes)
 }
 
-fn health(found: &VerifyResponse) -> Markup {
-    let errors = found.findings.iter().filter(|finding| finding.error).count();
-    let warnings = found.findings.len() - errors;
-    let (mood, text) = match (errors, warnings) {
-        (0, 0) => (Severity::Good, "no problems found".to_owned()),
-        (0, warnings) => (Severity::Warning, counted(warnings, "warning")),
-        (errors, 0) => (Severity::Bad, counted(errors, "error")),
-        (errors, warnings) => {
-            (Severity::Bad, format!("{}, {}", counted(errors, "error"), counted(warnings, "warning")))
-        }
+fn counts(status: &ClusterStatus, nodes: &[NodeInfo], jobs: usize) -> Markup {
+    let count = |prefix| -> u32 {
+        status.instances.iter().filter(|(status, _)| status.starts_with(prefix)).map(|(_, count)| count).sum()
     };
-    badge(mood, &text)
-}
-
-fn counts(all_nodes: &[NodeInfo], all_instances: &[InstanceInfo], jobs: usize) -> Markup {
-    let up = all_nodes.iter().filter(|node| matches!(status::of_node(node).0, Severity::Good)).count();
-    let running = all_instances.iter().filter(|instance| instance.status == "running").count();
-    let wrong =
-        all_instances.iter().filter(|instance| status::of_instance(instance).0 == Severity::Bad).count();
-    let paused = all_instances.iter().filter(|instance| fields::io_error(instance).is_some()).count();
-    let restarting = all_instances.iter().filter(|instance| fields::restart_attempts(instance) > 0).count();
-    let sum = |of: fn(&muster_proto::v1::NodeState) -> u64| -> u64 {
-        all_nodes.iter().filter_map(|node| node.state.as_ref()).map(of).sum()
-    };
-    let memory = sum(|state| state.memory_total_mib);
-    let spaces = || all_nodes.iter().filter_map(fields::disk_space);
-    let disk: u64 = spaces().map(|space| space.total_mib).sum();
-    let disk_free: u64 = spaces().map(|space| space.free_mib).sum();
+    let (wrong, paused) = (count("ERROR_"), count("paused"));
     html! {
         div .tiles {
-            a href="/console/nodes" { b { (up) } " of " (counted(all_nodes.len(), "node")) " up" }
-            a href="/console/instances" {
-                b { (running) } " of " (counted(all_instances.len(), "instance")) " running"
+            (nodes_tile(status.capacity.as_ref(), nodes))
+            a .bad[wrong > 0] .warning[wrong == 0 && paused > 0] href="/console/instances" {
+                b { (count("running")) } " of " (counted(count(""), "instance")) " running"
                 @if wrong > 0 { ", " (wrong) " in error" }
-                @if paused > 0 { ", " (paused) " paused by a disk problem" }
-                @if restarting > 0 { ", " (restarting) " with recent restart attempts" }
+                @if paused > 0 { ", " (paused) " paused" }
             }
             a href="/console/jobs" { b { (jobs) } @if jobs == 1 { " job" } @else { " jobs" } " running or waiting" }
-            div { "Host memory" (usage(memory.saturating_sub(sum(|state| state.memory_free_mib)), memory)) }
-            div { "Host disks" (usage(disk.saturating_sub(disk_free), disk)) }
+            @if let Some(it) = &status.capacity {
+                div { b { (it.vcpus) } @if it.vcpus == 1 { " vCPU" } @else { " vCPUs" } small { "on " (counted(it.cpus, "host CPU")) } }
+                div { "Host memory" (usage(it.memory_total_mib.saturating_sub(it.memory_free_mib), it.memory_total_mib)) }
+                div { "Host disks" (usage(it.disk_total_mib.saturating_sub(it.disk_free_mib), it.disk_total_mib)) }
+            }
+        }
+    }
+}
+
+fn nodes_tile(capacity: Option<&ClusterCapacity>, nodes: &[NodeInfo]) -> Markup {
+    let mut others: BTreeMap<&str, (Severity, usize)> = BTreeMap::new();
+    for (severity, words) in nodes.iter().map(status::of_node).filter(|it| it.0 != Severity::Good) {
+        others.entry(words).or_insert((severity, 0)).1 += 1;
+    }
+    let severity = if others.values().any(|it| it.0 == Severity::Bad) {
+        Severity::Bad
+    } else if others.is_empty() {
+        Severity::Good
+    } else {
+        Severity::Warning
+    };
+    html! {
+        a .(severity.class()) href="/console/nodes" {
+            @match capacity {
+                Some(it) => { b { (it.nodes_up) } " of " (counted(it.nodes, "node")) " up" }
+                None => (counted(nodes.len(), "node")),
+            }
+            @for (words, (_, count)) in others { small { (count) " " (words) } }
         }
     }
 }

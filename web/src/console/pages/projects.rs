@@ -87,7 +87,7 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
 fn quota(project: &ProjectInfo) -> Markup {
     html! {
         @if !project.description.is_empty() { p .more { (visible_line(&project.description)) } }
-        div .tiles .even { @for resource in [INSTANCES, VCPUS, MEMORY, DISK] { div { (resource.title) (resource.render(project)) } } }
+        div .tiles { @for resource in [INSTANCES, VCPUS, MEMORY, DISK] { div { (resource.title) (resource.render(project)) } } }
     }
 }
 

@@ -8,8 +8,8 @@ use muster_client::Master;
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{
-    access, audit, backups, balance, hooks, images, instance, instances, job, jobs, maintenance, networks,
-    nodes, overview, pools, problems, projects,
+    access, audit, backups, balance, help, hooks, images, instance, instances, job, jobs, maintenance,
+    networks, nodes, notifications, overview, pools, problems, projects, search, silences,
 };
 use crate::{
     answer::Refusal,
@@ -55,8 +55,7 @@ impl Pages {
 
     /// Renders the page at a path below `/console`.
     pub(crate) async fn render(&self, visit: &PageRequest, path: &[&str]) -> Result<Page, Refusal> {
-        let tab =
-            if path == ["problems"] { Some(Tab::NODES) } else { path.first().copied().and_then(Tab::named) };
+        let tab = path.first().copied().and_then(Tab::named);
         if tab.is_some_and(|tab| !tab.is_open_to(visit.roles())) {
             return Err(Refusal::forbidden("your roles do not allow this page"));
         }
@@ -72,6 +71,8 @@ fn route<'a>(visit: &'a PageRequest, path: &'a [&'a str]) -> BoxFuture<'a, Resul
         [] if visit.roles().is_confined() => overview::of_projects(visit).boxed(),
         [] => async { overview::page(&visit.on_cluster()).await }.boxed(),
         ["problems"] => async { problems::page(&visit.on_cluster()).await }.boxed(),
+        ["silence"] => async { silences::page(visit) }.boxed(),
+        ["notifications"] => notifications::page(visit).boxed(),
         ["projects"] => projects::list(visit).boxed(),
         ["projects", name] => projects::page(visit, name).boxed(),
         ["access"] => access::page(visit).boxed(),
@@ -85,6 +86,9 @@ fn route<'a>(visit: &'a PageRequest, path: &'a [&'a str]) -> BoxFuture<'a, Resul
         ["pools"] => pools::list(visit).map(Ok).boxed(),
         ["pools", name] => pools::page(visit, name).map(Ok).boxed(),
         ["images"] => images::page(visit).boxed(),
+        ["upload-image"] => async { images::upload_page(visit) }.boxed(),
+        ["search"] => search::page(visit).boxed(),
+        ["help", ..] => async { help::page(&path[1..]) }.boxed(),
         ["backups"] => backups::list(visit).boxed(),
         ["backups", instance] => backups::page(visit, instance).boxed(),
         ["balance"] => async { balance::page(&visit.on_cluster()).await }.boxed(),
