@@ -4,6 +4,7 @@ use std::fs;
 
 use super::{allowed_directory, prints, write};
 use crate::guests::{booted, cluster, has_status, machines, said};
+use crate::web::{browser::Browser, serve};
 
 const SECTOR_BYTES: usize = 2048;
 const BOOTED: &str = "BOOTED-FROM-CD";
@@ -15,6 +16,7 @@ fn iso() -> Vec<u8> {
     code.extend([0xfa, 0xf4]); // cli; hlt
     let mut image = vec![0; 32 * SECTOR_BYTES];
     for (sector, offset, bytes) in [
+        (16, 0, &b"\x01CD001"[..]),
         // The boot record, and the sector of the catalog.
         (17, 0, &b"\0CD001\x01EL TORITO SPECIFICATION"[..]),
         (17, 71, &[19]),
@@ -106,4 +108,46 @@ fn a_migration_needs_the_iso_on_its_target() {
     write(&image, &iso(), 0o644);
     cluster.ok("instance migrate -f web1");
     assert_eq!(cluster.instance("web1").primary, "node2");
+}
+
+#[test]
+fn an_uploaded_iso_boots_and_follows_its_guest() {
+    let cluster = cluster(3);
+    let image = cluster.dir().join("installer.iso");
+    write(&image, &iso(), 0o600);
+    let web = serve(&cluster, "");
+    let Some(browser) = Browser::logged_in(&web, "admin") else { return };
+    browser.upload(image.to_str().unwrap(), "");
+    browser.see(&["Addition of image installer", "success"]);
+    assert_eq!(cluster.node_dir(2).join("storage/images").read_dir().map_or(0, Iterator::count), 0);
+    let add = "instance add -t file -s 16M -n node2";
+    cluster.gnt(&format!("{add} -o installer web1")).exits(1).says(&["installer is an ISO image"]);
+    cluster
+        .gnt(&format!("{add} -o none -H cdrom_image_path=other web1"))
+        .exits(1)
+        .says(&["other", "gnt-os list"]);
+
+    browser.press("Images");
+    browser.press("Create instance");
+    browser.click("//summary[.='Storage and placement']");
+    browser.confirm(&[
+        ("name", "web1"),
+        ("memory", "96M"),
+        ("disk", "16M"),
+        ("primary", "node2"),
+        ("secondary", "node3"),
+    ]);
+    prints(&cluster, 2, BOOTED);
+    cluster.ok("instance migrate -f web1");
+    assert_eq!(cluster.instance("web1").primary, "node3");
+    cluster
+        .gnt("os remove installer")
+        .exits(1)
+        .says(&["it is the CD-ROM of web1", "boot_order=default web1"]);
+    browser.visit("instances/web1");
+    browser.press("Change CD-ROM");
+    browser.confirm(&[("iso", ""), ("boot", "disk")]);
+    cluster.ok("os remove installer");
+    cluster.gnt("instance migrate -f web1").exits(1).says(&["lacks the ISO image installer"]);
+    has_status(&cluster, "web1", "running");
 }

@@ -49,7 +49,7 @@ fn a_guest_that_is_down_shows_what_its_restart_waits_for() {
     let attempts = r#"muster_guest_restart_attempts{guest="web1",node="node1"}"#;
     assert!(sample(&checked_metrics(&web), attempts) >= 1.0);
     console_shows(&web, "/console/instances/web1", &["Automatic restarts", "Last job: "]);
-    console_shows(&web, "/console/", &["1 with recent restart attempts"]);
+    console_shows(&web, "/console/", &["1 in error", "Instance down"]);
 }
 
 #[test]

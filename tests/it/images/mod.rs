@@ -1,5 +1,6 @@
 //! Uploaded images: downloads, digests, unpacking, refusals, installation and the copies on the nodes.
 
+mod browser;
 mod copies;
 mod digests;
 mod downloads;

@@ -2,6 +2,8 @@
 
 mod administration;
 mod http;
+mod notes;
+mod problems;
 mod routes;
 mod sessions;
 mod single_sign_on;

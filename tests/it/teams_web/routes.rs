@@ -62,7 +62,9 @@ impl Rule {
             ("query", "instance"),
             ("filters", "00000000-0000-4000-8000-000000000001"),
         ];
-        let path = self.pattern.replace("**", "xterm.css").replace("*/*", "0/icon.svg");
+        let path =
+            self.pattern.replace("help/**", "help/nodes").replace("upload-image", "upload-image?name=x");
+        let path = path.replace("**", "xterm.css").replace("*/*", "0/icon.svg");
         names
             .iter()
             .fold(path, |path, (kind, name)| path.replace(&format!("{kind}/*"), &format!("{kind}/{name}")))

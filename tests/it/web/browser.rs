@@ -223,6 +223,14 @@ impl Browser {
         self.until("return document.querySelector('#state .badge').innerText == 'success'");
     }
 
+    /// Starts the upload of an image, under the name that the form suggests.
+    pub(crate) fn upload(&self, path: &str, sha256: &str) {
+        self.visit("upload-image");
+        self.type_into("//input[@type='file']", path);
+        self.enter("sha256", sha256);
+        self.press("Upload");
+    }
+
     pub(crate) fn resize(&self, width: u32) {
         let params = json!({ "width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false });
         self.ask(

@@ -92,7 +92,7 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     browser.go(&format!("https://{}/console/instances/web1", web.address));
     browser.see(&[
         "Pending until the next start",
-        "hv/disk_cache\tauto\twritethrough",
+        "disk cache\tauto\twritethrough",
         &cluster.instance("web1").mac,
     ]);
 }

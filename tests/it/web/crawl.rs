@@ -104,7 +104,8 @@ mod labs {
             "backups/<img src=x>".to_owned(),
             "selection/start?instance=web2".to_owned(),
             "balance?attempt=1".to_owned(),
-            "problems".to_owned(),
+            "problems?check=1".to_owned(),
+            format!("search?find={MARKUP}"),
         ];
         assert_eq!(Vec::from_iter(crawl(&browser, &typed)), ["Back", "Hook runs", "Log out"]);
     }

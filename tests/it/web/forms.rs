@@ -25,7 +25,10 @@ fn maintenance_is_run_and_a_deferred_job_is_retried() {
     act(browser, "maintenance?q=node2", "Start maintenance", &[]);
     browser.see(&["Jobs that it submitted", "web1"]);
     wait_for("the node is empty", || cluster.instance("web1").primary == "node1");
-    act(browser, "", "End maintenance", &[]);
+    browser.visit("");
+    browser.click("//summary[.='Silenced or planned (1)']");
+    browser.press("End maintenance");
+    browser.confirm(&[]);
     assert_eq!(cluster.nodes()[1].mode, "");
     let gate = cluster.dir().join("gate");
     cluster.script(
@@ -141,7 +144,7 @@ mod labs {
         act(browser, "instances/web1", "Remove tags", &[("tags", "a")]);
         assert_eq!(web1().tags, ["b"]);
 
-        act(browser, "instances/web1", "Edit parameters", &[("memory", "0.5G")]);
+        act(browser, "instances/web1", "Modify", &[("memory", "0.5G")]);
         browser.press("web1");
         browser.see(&["512M pending"]);
         act(browser, "instances/web1", "Apply with a reboot", &[]);
