@@ -1,25 +1,37 @@
-//! The codes of the findings of `gnt-cluster verify`, which docs/cluster.md explains.
+//! The codes of findings and problems, each with its title and remedy. docs/cluster.md explains them.
 
 macro_rules! codes {
-    ($($variant:ident = $text:literal,)+) => {
-        /// The kind of a finding. Scripts rely on its text, which is also its form on the wire.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum VerifyCode {
-            $($variant,)+
+    (#[$doc:meta] $name:ident: $($variant:ident = $text:literal, $title:literal, $remedy:literal;)+) => {
+        #[$doc]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+        pub enum $name {
+            $(#[serde(rename = $text)] $variant,)+
         }
 
-        impl VerifyCode {
+        impl $name {
             pub const fn as_str(self) -> &'static str {
                 match self {
-                    $(VerifyCode::$variant => $text,)+
+                    $(Self::$variant => $text,)+
                 }
             }
 
             /// Returns `None` for an unknown code. A newer master may send one, and clients still show it.
             pub fn parse(text: &str) -> Option<Self> {
                 match text {
-                    $($text => Some(VerifyCode::$variant),)+
+                    $($text => Some(Self::$variant),)+
                     _ => None,
+                }
+            }
+
+            pub const fn title(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $title,)+
+                }
+            }
+
+            pub const fn remedy(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $remedy,)+
                 }
             }
         }
@@ -27,50 +39,122 @@ macro_rules! codes {
 }
 
 codes! {
-    Blocked = "EBLOCKED",
-    Undo = "EUNDO",
-    Cleanup = "ECLEANUP",
-    BackupNode = "EBACKUPNODE",
-    BackupOwner = "EBACKUPOWNER",
-    ClusterBackup = "ECLUSTERBACKUP",
-    ClusterCertificate = "ECLUSTERCERT",
-    ClusterEpoch = "ECLUSTEREPOCH",
-    ClusterImage = "ECLUSTERIMAGE",
-    ClusterRecovery = "ECLUSTERRECOVERY",
-    ClusterRoll = "ECLUSTERROLL",
-    ClusterWatcher = "ECLUSTERWATCHER",
-    HookSet = "EHOOKSET",
-    InstanceBackup = "EINSTANCEBACKUP",
-    InstanceMirror = "EINSTANCEMIRROR",
-    InstancePlacement = "EINSTANCEPLACEMENT",
-    InstancePolicy = "EINSTANCEPOLICY",
-    InstanceRecovery = "EINSTANCERECOVERY",
-    InstanceRestart = "EINSTANCERESTART",
-    InstanceState = "EINSTANCESTATE",
-    InstanceUnconfirmed = "EINSTANCEUNCONFIRMED",
-    InstanceWrongNode = "EINSTANCEWRONGNODE",
-    NodeCertificate = "ENODECERT",
-    NodeCopy = "ENODECOPY",
-    NodeCpu = "ENODECPU",
-    NodeDisk = "ENODEDISK",
-    NodeEpoch = "ENODEEPOCH",
-    NodeExport = "ENODEEXPORT",
-    NodeHookBacklog = "ENODEHOOKBACKLOG",
-    NodeHooks = "ENODEHOOKS",
-    NodeHookSet = "ENODEHOOKSET",
-    NodeHypervisor = "ENODEHV",
-    NodeMaintenance = "ENODEMAINTENANCE",
-    NodeMemory = "ENODEMEM",
-    NodeNPlusOne = "ENODEN1",
-    NodeNetwork = "ENODENET",
-    NodeOffline = "ENODEOFFLINE",
-    NodeOrphan = "ENODEORPHAN",
-    NodeUnreachable = "ENODEREACH",
-    NodeRecovery = "ENODERECOVERY",
-    NodeSerial = "ENODESERIAL",
-    NodeStopping = "ENODESTOPPING",
-    NodeStorage = "ENODESTORAGE",
-    NodeTask = "ENODETASK",
-    NodeTime = "ENODETIME",
-    NodeVersion = "ENODEVERSION",
+    /// The kind of a finding. Scripts rely on its text, which is also its form on the wire.
+    VerifyCode:
+    Blocked = "EBLOCKED", "Blocked job",
+        "Bring its node back. If the host is off for good, a repair frees the locks.";
+    Undo = "EUNDO", "Failed undo",
+        "Remove the cause on the node, then repair the job.";
+    Cleanup = "ECLEANUP", "Failed cleanup",
+        "Remove the cause on the node. The master retries by itself.";
+    BackupNode = "EBACKUPNODE", "Backups on the instance's own node",
+        "Move the instance, or add it to a schedule on another node.";
+    BackupOwner = "EBACKUPOWNER", "Backups of an unknown owner",
+        "Upgrade their node, or verify them and remove the damaged ones.";
+    ClusterBackup = "ECLUSTERBACKUP", "Outdated backup schedule",
+        "Correct its instances and tags, or remove it.";
+    ClusterCertificate = "ECLUSTERCERT", "Cluster keys",
+        "Run the command in the message as root on the master.";
+    ClusterEpoch = "ECLUSTEREPOCH", "The master takes no jobs",
+        "Remove the cause in the message. Most master candidates must run and reach each other.";
+    ClusterImage = "ECLUSTERIMAGE", "Missing image",
+        "Bring back a node that has it, or remove it and add it again.";
+    ClusterRecovery = "ECLUSTERRECOVERY", "No automatic recovery",
+        "Until you remove the cause, fail over by hand if a node dies.";
+    ClusterRoll = "ECLUSTERROLL", "Stopped roll",
+        "Resume the roll, skip the node, or abort.";
+    ClusterWatcher = "ECLUSTERWATCHER", "Automatic restarts paused",
+        "End the pause when your work is done.";
+    HookSet = "EHOOKSET", "Hook set not distributed",
+        "Correct the master's hook source, then run gnt-hooks sync.";
+    InstanceBackup = "EINSTANCEBACKUP", "Failed or missed backup",
+        "Remove the cause; the schedule retries. A manual backup covers the gap.";
+    InstanceMirror = "EINSTANCEMIRROR", "Replica out of sync",
+        "A failover would lose writes. Once the secondary node is up, resync.";
+    InstancePlacement = "EINSTANCEPLACEMENT", "Broken placement rule",
+        "Move the instance, or change the rule.";
+    InstancePolicy = "EINSTANCEPOLICY", "Outside the instance policy",
+        "Resize the instance, or widen the policy.";
+    InstanceRecovery = "EINSTANCERECOVERY", "Instance not recoverable",
+        "Remove the obstacle, or fail over by hand if its node is dead.";
+    InstanceRestart = "EINSTANCERESTART", "Restart loop",
+        "Find the cause with gnt-instance console --log. A shutdown ends the attempts.";
+    InstanceState = "EINSTANCESTATE", "Unexpected instance status",
+        "The instance's page has its current status and its jobs.";
+    InstanceUnconfirmed = "EINSTANCEUNCONFIRMED", "Unconfirmed after a restore",
+        "Run gnt-cluster reconcile to see how the nodes differ, and to adopt their state.";
+    InstanceWrongNode = "EINSTANCEWRONGNODE", "Guest on the wrong node",
+        "The master kills the older generation. If it stays, run gnt-cluster reconcile.";
+    NodeCertificate = "ENODECERT", "Node certificate",
+        "Renew it. A node that can no longer connect must be added again.";
+    NodeCopy = "ENODECOPY", "Master candidate out of date",
+        "Check muster-masterd on that host, its disk and its network.";
+    NodeCpu = "ENODECPU", "vCPUs overcommitted",
+        "Move instances away, or raise the policy's vCPU ratio.";
+    NodeDisk = "ENODEDISK", "Node disks",
+        "Check the node's pools: restore what is missing, or make room.";
+    NodeEpoch = "ENODEEPOCH", "Node obeys a newer master",
+        "Find the current master with gnt-cluster getmaster on that node.";
+    NodeExport = "ENODEEXPORT", "Missing or unlisted backups",
+        "Check that the node's export directory is mounted, then run gnt-cluster reconcile.";
+    NodeHookBacklog = "ENODEHOOKBACKLOG", "Missed post hooks",
+        "Bring the node back; runs that still wait are then delivered.";
+    NodeHooks = "ENODEHOOKS", "Hook scripts",
+        "Correct the file on the node. gnt-hooks lint checks it there.";
+    NodeHookSet = "ENODEHOOKSET", "Different hook set",
+        "Compare with gnt-hooks diff, then run gnt-hooks sync.";
+    NodeHypervisor = "ENODEHV", "Node cannot run instances",
+        "Install or enable what it lacks.";
+    NodeLoad = "ENODELOAD", "Node overloaded",
+        "Find the busy guests or processes. gnt-cluster balance --load can move guests away.";
+    NodeMaintenance = "ENODEMAINTENANCE", "Node in maintenance",
+        "End the maintenance when your work is done.";
+    NodeMemory = "ENODEMEM", "Memory overcommitted",
+        "Move instances away, or give them less memory.";
+    NodeNPlusOne = "ENODEN1", "No room for a node failure (N+1)",
+        "Balance the cluster. If that does not help, add memory or a node.";
+    NodeNetwork = "ENODENET", "Duplicate master address",
+        "Remove it from the node's network configuration.";
+    NodeOffline = "ENODEOFFLINE", "Node offline",
+        "Mark it online once it is repaired, or evacuate and remove it.";
+    NodeOrphan = "ENODEORPHAN", "Leftovers on a node",
+        "Check that nothing needs them, then remove them on the node.";
+    NodeUnreachable = "ENODEREACH", "Node unreachable",
+        "Check the host and muster-noded. If it is dead, let automatic recovery finish, as \
+         marking it offline ends that. Then mark it offline and evacuate it.";
+    NodeRecovery = "ENODERECOVERY", "Node in recovery",
+        "The master continues by itself. Find out why the host became unreachable.";
+    NodeSerial = "ENODESERIAL", "Commits may be lost",
+        "Compare the node's guests and disks with the instance list before any change.";
+    NodeStopping = "ENODESTOPPING", "Node shutting down",
+        "Wait for its reboot, or run the command in the message.";
+    NodeStorage = "ENODESTORAGE", "Node storage",
+        "Check the node's free space, mounts and pools.";
+    NodeTask = "ENODETASK", "Background task not running",
+        "Read the daemon's log. Enable the task as the message says, or restart a stalled daemon.";
+    NodeTime = "ENODETIME", "Wrong clock",
+        "Synchronize the node and the master with NTP.";
+    NodeVersion = "ENODEVERSION", "Different version",
+        "Install the same release on all nodes, and restart their daemons.";
+    Notification = "ENOTIFY", "Notifications not delivered",
+        "Check the receiver, then run gnt-cluster notify test. The master retries by itself.";
+}
+
+codes! {
+    /// A case of [`VerifyCode::InstanceState`] with a remedy of its own.
+    GuestCondition:
+    Down = "down", "Instance down",
+        "Start it, or shut it down to record that it should stay off.";
+    Up = "up", "Instance should be down",
+        "Shut it down again.";
+    Paused = "paused", "Instance paused",
+        "If its storage is full or failing, make room or repair it.";
+    Recovering = "recovering", "Instance awaiting recovery",
+        "The master starts it elsewhere once its host is proved dead. Do not mark its node offline.";
+    NodeUnreachable = "node_unreachable", "Instance on an unreachable node",
+        "It may still be running. Deal with its node first.";
+    NodeOffline = "node_offline", "Instance on an offline node",
+        "Make sure that the host is off, then fail over.";
+    DisksOffline = "disks_offline", "Disks on an offline node",
+        "Bring the node back, or restore a backup.";
 }

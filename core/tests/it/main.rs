@@ -15,6 +15,7 @@ mod lost_commits;
 mod lost_replicas;
 mod new_master;
 mod pairs;
+mod problems;
 mod queue;
 mod rehearse;
 mod restart;

@@ -99,7 +99,7 @@ const OS_STRING: (&str, &str) = ("NODE_OS_STRING", "the system and its version o
 const IPS: (&str, &str) = ("NODE_IPS", "its host's addresses, separated by spaces; may be empty");
 
 /// All events that run a directory.
-pub const EVENT_POINTS: [EventPoint; 4] = [
+pub const EVENT_POINTS: [EventPoint; 6] = [
     EventPoint {
         prefix: "config-update",
         when: "after a change of the configuration was committed; changes in quick succession share one run",
@@ -134,6 +134,22 @@ pub const EVENT_POINTS: [EventPoint; 4] = [
         when: "when a node's facts have changed",
         own: &[NODE_NAME, OS_NAME, OS_VERSION, OS_SP, OS_STRING, IPS, FACTS_PATH],
     },
+    EventPoint {
+        prefix: "problem-open",
+        when: "when a problem opens or becomes an error; at least once",
+        own: PROBLEM,
+    },
+    EventPoint { prefix: "problem-close", when: "when a problem closes; at least once", own: PROBLEM },
+];
+
+const PROBLEM: &[(&str, &str)] = &[
+    ("EVENT_ID", "the same if the run is repeated"),
+    ("EVENT_PATH", "a file with the event as JSON, removed after the run"),
+    ("PROBLEM_ID", "the same in all events of the problem"),
+    ("PROBLEM_CODE", "its code, such as ENODEREACH"),
+    ("PROBLEM_SEVERITY", "error or warning"),
+    ("PROBLEM_OBJECT", "the name of its object"),
+    ("PROBLEM_SUMMARY", "one line for people"),
 ];
 
 /// What scripts see after every operation, beside what it tells before: name without prefix, meaning, and whether it is
@@ -327,6 +343,8 @@ mod tests {
             "node-pending-post.d",
             "node-enrol-failed-post.d",
             "node-facts-post.d",
+            "problem-open-post.d",
+            "problem-close-post.d",
             "master-ip-turnup-pre.d",
             "master-ip-turnup-post.d",
             "master-ip-turndown-pre.d",
