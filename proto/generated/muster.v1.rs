@@ -3937,6 +3937,54 @@ pub struct StoppedGuest {
 pub struct AllowGuestsRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AllowGuestsResponse {}
+/// The load of a node that runs guests; see docs/load.md. A value that the kernel does not provide is unset.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeLoad {
+    /// The share of its CPUs' time that was in use, averaged over a minute.
+    #[prost(uint32, optional, tag = "1")]
+    pub cpu_permille: ::core::option::Option<u32>,
+    /// The load average of one minute, times 1000.
+    #[prost(uint32, optional, tag = "2")]
+    pub load_average_milli: ::core::option::Option<u32>,
+    /// The kernel's pressure stall information: the time in which at least one task waited.
+    #[prost(message, optional, tag = "3")]
+    pub cpu_pressure: ::core::option::Option<Stall>,
+    #[prost(message, optional, tag = "4")]
+    pub memory_pressure: ::core::option::Option<Stall>,
+    #[prost(message, optional, tag = "5")]
+    pub io_pressure: ::core::option::Option<Stall>,
+    /// The CPU use of everything but its guests, averaged over 15 minutes. 1000 is one CPU.
+    #[prost(uint32, optional, tag = "6")]
+    pub own_millicpus: ::core::option::Option<u32>,
+    /// The cluster has the fake hypervisor, so nothing was measured.
+    #[prost(bool, tag = "7")]
+    pub simulated: bool,
+}
+/// Time lost to waiting for a resource.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Stall {
+    /// Its share of all time, averaged over a minute.
+    #[prost(uint32, tag = "1")]
+    pub permille: u32,
+    /// How long that share has been high; 0 if it is not.
+    #[prost(uint32, tag = "2")]
+    pub high_s: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestLoad {
+    /// The CPU use of its process, averaged over a minute. 1000 is one CPU.
+    #[prost(uint32, tag = "1")]
+    pub used_millicpus: u32,
+    /// The CPU time that it used or waited for, averaged over 15 minutes.
+    #[prost(uint32, tag = "2")]
+    pub demand_millicpus: u32,
+    /// The mean over its vCPU threads.
+    #[prost(message, optional, tag = "3")]
+    pub cpu_wait: ::core::option::Option<Stall>,
+    /// Set by the master: the wait has been high for long enough to be a problem.
+    #[prost(bool, tag = "4")]
+    pub starved: bool,
+}
 /// Generated client implementations.
 pub mod host_shutdown_service_client {
     #![allow(
@@ -4469,6 +4517,9 @@ pub struct Facts {
     pub master_ip: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "9")]
     pub master_netdev: ::core::option::Option<::prost::alloc::string::String>,
+    /// The cluster has the fake hypervisor, so the node simulates its load.
+    #[prost(bool, tag = "10")]
+    pub simulate_load: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeFact {
@@ -4577,6 +4628,15 @@ pub struct GuestStats {
     /// The uptime at which the counters were read: the time base for rates.
     #[prost(uint64, tag = "6")]
     pub sampled_uptime_ms: u64,
+    /// The time that its vCPU threads were runnable but had no CPU, summed over them; unset if it is not known.
+    #[prost(uint64, optional, tag = "7")]
+    pub cpu_wait_ms: ::core::option::Option<u64>,
+    /// The number of those threads. Without KVM, one thread may run all vCPUs.
+    #[prost(uint32, tag = "8")]
+    pub vcpu_threads: u32,
+    /// Set from the second sample on.
+    #[prost(message, optional, tag = "9")]
+    pub load: ::core::option::Option<GuestLoad>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GuestDiskStats {
@@ -4733,6 +4793,9 @@ pub struct NodeState {
     /// An encoded HostCpu, which the master decodes only when it changes; empty until the node has asked its QEMU.
     #[prost(bytes = "vec", tag = "38")]
     pub cpu: ::prost::alloc::vec::Vec<u8>,
+    /// Unset on a node that only runs hooks, and before release 0.3.0.
+    #[prost(message, optional, tag = "39")]
+    pub load: ::core::option::Option<NodeLoad>,
 }
 /// A background task of a daemon.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8963,738 +9026,6 @@ pub struct FoundTag {
     #[prost(string, tag = "2")]
     pub tag: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RunAgainRequest {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// For example node-add-pre.d; its end says which phase.
-    #[prost(string, tag = "2")]
-    pub directory: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub script: ::prost::alloc::string::String,
-    /// The job whose environment is wanted.
-    #[prost(uint64, tag = "4")]
-    pub job_id: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RunAgainEvent {
-    #[prost(oneof = "run_again_event::Event", tags = "1, 2, 3")]
-    pub event: ::core::option::Option<run_again_event::Event>,
-}
-/// Nested message and enum types in `RunAgainEvent`.
-pub mod run_again_event {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Event {
-        /// The node is asked now.
-        #[prost(message, tag = "1")]
-        Begun(super::RunAgainBegun),
-        /// The script goes on; sent at least every 5 s.
-        #[prost(message, tag = "2")]
-        Going(super::RunAgainGoing),
-        #[prost(message, tag = "3")]
-        Done(super::RunAgainDone),
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RunAgainBegun {
-    /// For example INSTANCE_START(web1).
-    #[prost(string, tag = "1")]
-    pub job_summary: ::prost::alloc::string::String,
-    #[prost(enumeration = "HookPhase", tag = "2")]
-    pub phase: i32,
-    /// What the caller should know, for example that the node is none of the job's.
-    #[prost(string, repeated, tag = "3")]
-    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RunAgainGoing {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RunAgainDone {
-    #[prost(message, optional, tag = "1")]
-    pub script: ::core::option::Option<ScriptResult>,
-    #[prost(enumeration = "ScriptClass", tag = "2")]
-    pub class: i32,
-    /// What it would have meant for the job, in words.
-    #[prost(string, tag = "3")]
-    pub meaning: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListHookRunsRequest {
-    #[prost(string, optional, tag = "1")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// A pattern: SCRIPT or DIRECTORY/SCRIPT, with * and ?.
-    #[prost(string, optional, tag = "2")]
-    pub script: ::core::option::Option<::prost::alloc::string::String>,
-    /// Only what should have gone otherwise.
-    #[prost(bool, tag = "3")]
-    pub failed: bool,
-    /// Only what began then or later, ms since 1970.
-    #[prost(uint64, optional, tag = "4")]
-    pub since_ms: ::core::option::Option<u64>,
-    /// Most rows; 0 for 100, at most 10000.
-    #[prost(uint32, tag = "5")]
-    pub limit: u32,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListHookRunsResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub runs: ::prost::alloc::vec::Vec<HookRun>,
-    /// There may be more: why the search stopped, in words.
-    #[prost(string, optional, tag = "2")]
-    pub stopped: ::core::option::Option<::prost::alloc::string::String>,
-    /// What else the caller should know.
-    #[prost(string, repeated, tag = "3")]
-    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HookRun {
-    #[prost(uint64, tag = "1")]
-    pub job_id: u64,
-    #[prost(uint64, tag = "2")]
-    pub time_ms: u64,
-    #[prost(string, tag = "3")]
-    pub op_id: ::prost::alloc::string::String,
-    #[prost(string, tag = "4")]
-    pub target: ::prost::alloc::string::String,
-    #[prost(enumeration = "HookPhase", tag = "5")]
-    pub phase: i32,
-    #[prost(string, tag = "6")]
-    pub node: ::prost::alloc::string::String,
-    #[prost(string, tag = "7")]
-    pub directory: ::prost::alloc::string::String,
-    /// Unset where the node as a whole is meant.
-    #[prost(string, optional, tag = "8")]
-    pub script: ::core::option::Option<::prost::alloc::string::String>,
-    /// ok, warning, failed, killed, timeout, not begun, not executable, too much output, ended, lost, skipped, not reached.
-    #[prost(string, tag = "9")]
-    pub outcome: ::prost::alloc::string::String,
-    #[prost(string, tag = "10")]
-    pub detail: ::prost::alloc::string::String,
-    #[prost(uint64, optional, tag = "11")]
-    pub duration_ms: ::core::option::Option<u64>,
-    /// Whether the job was a dry run. The script itself ran.
-    #[prost(bool, tag = "12")]
-    pub dry_run: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListHookCasesRequest {
-    /// Only jobs with lower numbers: the one at which the last part ended.
-    #[prost(uint64, optional, tag = "1")]
-    pub before_job: ::core::option::Option<u64>,
-    /// Only this job.
-    #[prost(uint64, optional, tag = "2")]
-    pub job_id: ::core::option::Option<u64>,
-    /// Only jobs that were submitted then or later, ms since 1970.
-    #[prost(uint64, optional, tag = "3")]
-    pub since_ms: ::core::option::Option<u64>,
-    /// Only this directory, for example node-add-pre.d.
-    #[prost(string, optional, tag = "4")]
-    pub directory: ::core::option::Option<::prost::alloc::string::String>,
-    /// Only what ran on this node.
-    #[prost(string, optional, tag = "5")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListHookCasesResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub cases: ::prost::alloc::vec::Vec<HookCase>,
-    /// There may be more, of jobs with lower numbers than this.
-    #[prost(uint64, optional, tag = "2")]
-    pub next_before_job: ::core::option::Option<u64>,
-    /// With the last part: the files in GANETI_DATA_DIR, as they are now.
-    #[prost(map = "string, string", tag = "3")]
-    pub data: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum ScriptClass {
-    Unspecified = 0,
-    Success = 1,
-    Warning = 2,
-    Error = 3,
-    Deferred = 4,
-}
-impl ScriptClass {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "SCRIPT_CLASS_UNSPECIFIED",
-            Self::Success => "SCRIPT_CLASS_SUCCESS",
-            Self::Warning => "SCRIPT_CLASS_WARNING",
-            Self::Error => "SCRIPT_CLASS_ERROR",
-            Self::Deferred => "SCRIPT_CLASS_DEFERRED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "SCRIPT_CLASS_UNSPECIFIED" => Some(Self::Unspecified),
-            "SCRIPT_CLASS_SUCCESS" => Some(Self::Success),
-            "SCRIPT_CLASS_WARNING" => Some(Self::Warning),
-            "SCRIPT_CLASS_ERROR" => Some(Self::Error),
-            "SCRIPT_CLASS_DEFERRED" => Some(Self::Deferred),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod hook_runs_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    #[derive(Debug, Clone)]
-    pub struct HookRunsServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl HookRunsServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> HookRunsServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> HookRunsServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            HookRunsServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Runs one script on a node with the environment that was recorded with a job, for real. It is no part of that job. Ends
-        /// with the caller. The last event is the script's end; a job, a node or a script that is not there is NOT_FOUND, what
-        /// can't be run, and a node that gives no answer, FAILED_PRECONDITION.
-        pub async fn run_again(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RunAgainRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::RunAgainEvent>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.HookRunsService/RunAgain",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.HookRunsService", "RunAgain"));
-            self.inner.server_streaming(req, path, codec).await
-        }
-        /// What scripts did for jobs, archived ones included; the newest job first.
-        pub async fn list_hook_runs(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListHookRunsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListHookRunsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.HookRunsService/ListHookRuns",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.HookRunsService", "ListHookRuns"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// What hook directories were run with for jobs that are over, and what their scripts answered: all that is needed to run them
-        /// again elsewhere. The newest job first, in parts.
-        pub async fn list_hook_cases(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListHookCasesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListHookCasesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.HookRunsService/ListHookCases",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.HookRunsService", "ListHookCases"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Tries hook scripts on recorded cases in a copy of a node, one rehearsal at a time on each. Ends with the caller.
-        pub async fn rehearse(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::RehearseInput>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::RehearseReport>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.HookRunsService/Rehearse",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.HookRunsService", "Rehearse"));
-            self.inner.streaming(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod hook_runs_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with HookRunsServiceServer.
-    pub trait HookRunsService: std::marker::Send + std::marker::Sync + 'static {
-        /// Server streaming response type for the RunAgain method.
-        type RunAgainStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::RunAgainEvent, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Runs one script on a node with the environment that was recorded with a job, for real. It is no part of that job. Ends
-        /// with the caller. The last event is the script's end; a job, a node or a script that is not there is NOT_FOUND, what
-        /// can't be run, and a node that gives no answer, FAILED_PRECONDITION.
-        fn run_again(
-            &self,
-            request: tonic::Request<super::RunAgainRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RunAgainStream>, tonic::Status>> + std::marker::Send;
-        /// What scripts did for jobs, archived ones included; the newest job first.
-        fn list_hook_runs(
-            &self,
-            request: tonic::Request<super::ListHookRunsRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::ListHookRunsResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-        /// What hook directories were run with for jobs that are over, and what their scripts answered: all that is needed to run them
-        /// again elsewhere. The newest job first, in parts.
-        fn list_hook_cases(
-            &self,
-            request: tonic::Request<super::ListHookCasesRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::ListHookCasesResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-        /// Server streaming response type for the Rehearse method.
-        type RehearseStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::RehearseReport, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Tries hook scripts on recorded cases in a copy of a node, one rehearsal at a time on each. Ends with the caller.
-        fn rehearse(
-            &self,
-            request: tonic::Request<tonic::Streaming<super::RehearseInput>>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RehearseStream>, tonic::Status>> + std::marker::Send;
-    }
-    #[derive(Debug)]
-    pub struct HookRunsServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> HookRunsServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for HookRunsServiceServer<T>
-    where
-        T: HookRunsService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.HookRunsService/RunAgain" => {
-                    #[allow(non_camel_case_types)]
-                    struct RunAgainSvc<T: HookRunsService>(pub Arc<T>);
-                    impl<
-                        T: HookRunsService,
-                    > tonic::server::ServerStreamingService<super::RunAgainRequest>
-                    for RunAgainSvc<T> {
-                        type Response = super::RunAgainEvent;
-                        type ResponseStream = T::RunAgainStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RunAgainRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as HookRunsService>::run_again(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RunAgainSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.HookRunsService/ListHookRuns" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListHookRunsSvc<T: HookRunsService>(pub Arc<T>);
-                    impl<
-                        T: HookRunsService,
-                    > tonic::server::UnaryService<super::ListHookRunsRequest>
-                    for ListHookRunsSvc<T> {
-                        type Response = super::ListHookRunsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListHookRunsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as HookRunsService>::list_hook_runs(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListHookRunsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.HookRunsService/ListHookCases" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListHookCasesSvc<T: HookRunsService>(pub Arc<T>);
-                    impl<
-                        T: HookRunsService,
-                    > tonic::server::UnaryService<super::ListHookCasesRequest>
-                    for ListHookCasesSvc<T> {
-                        type Response = super::ListHookCasesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListHookCasesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as HookRunsService>::list_hook_cases(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListHookCasesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.HookRunsService/Rehearse" => {
-                    #[allow(non_camel_case_types)]
-                    struct RehearseSvc<T: HookRunsService>(pub Arc<T>);
-                    impl<
-                        T: HookRunsService,
-                    > tonic::server::StreamingService<super::RehearseInput>
-                    for RehearseSvc<T> {
-                        type Response = super::RehearseReport;
-                        type ResponseStream = T::RehearseStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::RehearseInput>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as HookRunsService>::rehearse(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RehearseSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for HookRunsServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.HookRunsService";
-    impl<T> tonic::server::NamedService for HookRunsServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 /// The next part of a file: a run of zeros, and then data. It is never empty.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FileChunk {
@@ -9852,7 +9183,7 @@ pub struct ImageContent {
     /// 64 hexadecimal digits.
     #[prost(string, tag = "1")]
     pub sha256: ::prost::alloc::string::String,
-    /// raw or qcow2.
+    /// raw, qcow2 or iso.
     #[prost(string, tag = "2")]
     pub format: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
@@ -10876,2401 +10207,6 @@ pub mod node_image_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// Memory and disk space in MiB, and vCPUs.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Amounts {
-    #[prost(uint64, tag = "1")]
-    pub memory_mib: u64,
-    #[prost(uint64, tag = "2")]
-    pub disk_mib: u64,
-    #[prost(uint64, tag = "3")]
-    pub vcpus: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PlanBalanceRequest {
-    /// Mends broken rules, and leaves the imbalance alone.
-    #[prost(bool, tag = "1")]
-    pub only_violations: bool,
-    /// The limit on disk space and memory sent.
-    #[prost(uint64, optional, tag = "2")]
-    pub max_copied_mib: ::core::option::Option<u64>,
-    #[prost(uint32, optional, tag = "3")]
-    pub max_steps: ::core::option::Option<u32>,
-    #[prost(string, optional, tag = "4")]
-    pub group: ::core::option::Option<::prost::alloc::string::String>,
-    /// The same state and seed give the same plan.
-    #[prost(uint64, tag = "5")]
-    pub seed: u64,
-    /// Asks for end_state.
-    #[prost(bool, tag = "6")]
-    pub with_end_state: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BalancePlan {
-    #[prost(message, repeated, tag = "1")]
-    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
-    /// The score of `hbal --ignore-dynu`, summed over the groups; lower is better.
-    #[prost(double, tag = "2")]
-    pub score_before: f64,
-    #[prost(double, tag = "3")]
-    pub score_after: f64,
-    #[prost(uint64, tag = "4")]
-    pub violations_before: u64,
-    #[prost(uint64, tag = "5")]
-    pub violations_after: u64,
-    /// The first 100 of the violations that remain.
-    #[prost(string, repeated, tag = "6")]
-    pub remaining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The cluster after the last step, in the text format.
-    #[prost(string, tag = "7")]
-    pub end_state: ::prost::alloc::string::String,
-    /// Why instance-place.d could not be asked, or keeps instances on their nodes.
-    #[prost(string, repeated, tag = "8")]
-    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BalanceStep {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// The primary node changes in a migration, and stays when the secondary is replaced.
-    #[prost(string, tag = "2")]
-    pub from_primary: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "3")]
-    pub from_secondary: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, tag = "4")]
-    pub primary: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "5")]
-    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(uint64, tag = "6")]
-    pub copied_mib: u64,
-    /// The steps of one batch may run at the same time. Batches run in order, from 0.
-    #[prost(uint32, tag = "7")]
-    pub batch: u32,
-}
-/// Unset fields come from the policy's standard instance, and else from the cluster's defaults.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetCapacityRequest {
-    /// Default: the most common one.
-    #[prost(string, optional, tag = "1")]
-    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(map = "string, string", tag = "2")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(uint64, optional, tag = "3")]
-    pub disk_mib: ::core::option::Option<u64>,
-    #[prost(string, repeated, tag = "4")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub group: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Capacity {
-    #[prost(string, tag = "1")]
-    pub disk_template: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub size: ::core::option::Option<Amounts>,
-    /// The number of such instances that fit, in all and by group.
-    #[prost(uint64, tag = "3")]
-    pub count: u64,
-    #[prost(map = "string, uint64", tag = "4")]
-    pub groups: ::std::collections::HashMap<::prost::alloc::string::String, u64>,
-    /// The count was cut off, and more may fit.
-    #[prost(bool, tag = "5")]
-    pub is_lower_bound: bool,
-    /// The causes that rule out nodes for one more, most frequent first.
-    #[prost(message, repeated, tag = "6")]
-    pub limits: ::prost::alloc::vec::Vec<CapacityLimit>,
-    /// The refusal of one more.
-    #[prost(string, tag = "7")]
-    pub explanation: ::prost::alloc::string::String,
-    /// Why instance-place.d could not be asked.
-    #[prost(string, repeated, tag = "8")]
-    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CapacityLimit {
-    /// For example memory, disk space, vCPUs or memory for N+1.
-    #[prost(string, tag = "1")]
-    pub cause: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "2")]
-    pub nodes: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExportStateRequest {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExportStateResponse {
-    #[prost(string, tag = "1")]
-    pub text: ::prost::alloc::string::String,
-}
-/// Generated client implementations.
-pub mod placement_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
-    #[derive(Debug, Clone)]
-    pub struct PlacementServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl PlacementServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> PlacementServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> PlacementServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            PlacementServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
-        pub async fn plan_balance(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PlanBalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.PlacementService/PlanBalance",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.PlacementService", "PlanBalance"));
-            self.inner.unary(req, path, codec).await
-        }
-        pub async fn get_capacity(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetCapacityRequest>,
-        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.PlacementService/GetCapacity",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.PlacementService", "GetCapacity"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Writes the cluster in the text format of Ganeti's htools.
-        pub async fn export_state(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ExportStateRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExportStateResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.PlacementService/ExportState",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.PlacementService", "ExportState"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod placement_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
-    pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
-        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
-        fn plan_balance(
-            &self,
-            request: tonic::Request<super::PlanBalanceRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status>> + std::marker::Send;
-        fn get_capacity(
-            &self,
-            request: tonic::Request<super::GetCapacityRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::Capacity>, tonic::Status>> + std::marker::Send;
-        /// Writes the cluster in the text format of Ganeti's htools.
-        fn export_state(
-            &self,
-            request: tonic::Request<super::ExportStateRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::ExportStateResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-    }
-    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
-    #[derive(Debug)]
-    pub struct PlacementServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> PlacementServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for PlacementServiceServer<T>
-    where
-        T: PlacementService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.PlacementService/PlanBalance" => {
-                    #[allow(non_camel_case_types)]
-                    struct PlanBalanceSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::PlanBalanceRequest>
-                    for PlanBalanceSvc<T> {
-                        type Response = super::BalancePlan;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PlanBalanceRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::plan_balance(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PlanBalanceSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.PlacementService/GetCapacity" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetCapacitySvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::GetCapacityRequest>
-                    for GetCapacitySvc<T> {
-                        type Response = super::Capacity;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetCapacityRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::get_capacity(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetCapacitySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.PlacementService/ExportState" => {
-                    #[allow(non_camel_case_types)]
-                    struct ExportStateSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::ExportStateRequest>
-                    for ExportStateSvc<T> {
-                        type Response = super::ExportStateResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ExportStateRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::export_state(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ExportStateSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for PlacementServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.PlacementService";
-    impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SubmitRequest {
-    #[prost(message, optional, tag = "1")]
-    pub operation: ::core::option::Option<Operation>,
-    /// Why, at most 1 KiB; scripts see it as GANETI_JOB_REASON.
-    #[prost(string, tag = "2")]
-    pub reason: ::prost::alloc::string::String,
-    /// Locks, checks and pre scripts run; nothing is changed.
-    #[prost(bool, tag = "3")]
-    pub dry_run: bool,
-    /// Drawn by the client: if its user repeats the submission, the answer is the first job's id. The same ID with
-    /// another operation, dry_run or dependencies is refused with ALREADY_EXISTS.
-    #[prost(string, tag = "4")]
-    pub request_id: ::prost::alloc::string::String,
-    /// Jobs that must be over before this one starts; at most 100.
-    #[prost(message, repeated, tag = "5")]
-    pub depends: ::prost::alloc::vec::Vec<Dependency>,
-    /// -20 (first) to 19 (last) among the jobs that wait, also for locks.
-    #[prost(sint32, tag = "6")]
-    pub priority: i32,
-    /// The job whose script asks (GANETI_JOB_ID); 0 for none.
-    #[prost(uint64, tag = "7")]
-    pub parent_job: u64,
-    /// The caller will wait for the job's end: refused where that job would wait for the one whose script asks.
-    #[prost(bool, tag = "8")]
-    pub will_wait: bool,
-    /// Limits the disk copies of this job and of its children, in MiB/s. The cluster's limit applies if it is lower, or with 0.
-    #[prost(uint32, tag = "9")]
-    pub copy_bandwidth: u32,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Dependency {
-    #[prost(uint64, tag = "1")]
-    pub job: u64,
-    /// success, error or canceled; empty for success.
-    #[prost(enumeration = "JobEnding", repeated, tag = "2")]
-    pub endings: ::prost::alloc::vec::Vec<i32>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SubmitResponse {
-    #[prost(uint64, tag = "1")]
-    pub job_id: u64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Operation {
-    #[prost(
-        oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110"
-    )]
-    pub operation: ::core::option::Option<operation::Operation>,
-}
-/// Nested message and enum types in `Operation`.
-pub mod operation {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Operation {
-        #[prost(message, tag = "1")]
-        ClusterInit(super::ClusterInit),
-        #[prost(message, tag = "2")]
-        MasterFailover(super::MasterFailover),
-        #[prost(message, tag = "3")]
-        NodeAdd(super::NodeAdd),
-        #[prost(message, tag = "4")]
-        NodeRemove(super::NodeRemove),
-        #[prost(message, tag = "5")]
-        InstanceAdd(super::InstanceAdd),
-        #[prost(message, tag = "6")]
-        BackupExport(super::BackupExport),
-        #[prost(message, tag = "7")]
-        InstanceStart(super::InstanceStart),
-        #[prost(message, tag = "8")]
-        InstanceShutdown(super::InstanceShutdown),
-        #[prost(message, tag = "9")]
-        InstanceModify(super::InstanceModify),
-        #[prost(message, tag = "10")]
-        InstanceFailover(super::InstanceFailover),
-        #[prost(message, tag = "11")]
-        InstanceRemove(super::InstanceRemove),
-        #[prost(message, tag = "12")]
-        MirrorAdd(super::MirrorAdd),
-        #[prost(message, tag = "13")]
-        MirrorRemove(super::MirrorRemove),
-        #[prost(message, tag = "14")]
-        DisksReplace(super::DisksReplace),
-        #[prost(message, tag = "15")]
-        ClusterModify(super::ClusterModify),
-        #[prost(message, tag = "16")]
-        ClusterDestroy(super::ClusterDestroy),
-        #[prost(message, tag = "17")]
-        NodeModify(super::NodeModify),
-        #[prost(message, tag = "18")]
-        CertificatesRenew(super::CertificatesRenew),
-        #[prost(message, tag = "19")]
-        ClientCertificateSign(super::ClientCertificateSign),
-        #[prost(message, tag = "20")]
-        ClientCertificateRevoke(super::ClientCertificateRevoke),
-        #[prost(message, tag = "21")]
-        JobRepair(super::JobRepair),
-        #[prost(message, tag = "22")]
-        InstanceReboot(super::InstanceReboot),
-        #[prost(message, tag = "23")]
-        InstanceReinstall(super::InstanceReinstall),
-        #[prost(message, tag = "24")]
-        InstanceRename(super::InstanceRename),
-        #[prost(message, tag = "25")]
-        DiskGrow(super::DiskGrow),
-        #[prost(message, tag = "26")]
-        InstanceMigrate(super::InstanceMigrate),
-        #[prost(message, tag = "27")]
-        MirrorsSettle(super::MirrorsSettle),
-        #[prost(message, tag = "28")]
-        MirrorsSync(super::MirrorsSync),
-        #[prost(message, tag = "40")]
-        GroupAdd(super::GroupAdd),
-        #[prost(message, tag = "41")]
-        GroupModify(super::GroupModify),
-        #[prost(message, tag = "42")]
-        GroupRemove(super::GroupRemove),
-        #[prost(message, tag = "43")]
-        GroupRename(super::GroupRename),
-        #[prost(message, tag = "44")]
-        GroupAssignNodes(super::GroupAssignNodes),
-        #[prost(message, tag = "45")]
-        NetworkAdd(super::NetworkAdd),
-        #[prost(message, tag = "46")]
-        NetworkRemove(super::NetworkRemove),
-        #[prost(message, tag = "47")]
-        NetworkModify(super::NetworkModify),
-        #[prost(message, tag = "48")]
-        NetworkConnect(super::NetworkConnect),
-        #[prost(message, tag = "49")]
-        NetworkDisconnect(super::NetworkDisconnect),
-        #[prost(message, tag = "50")]
-        TagsSet(super::TagsSet),
-        #[prost(message, tag = "51")]
-        TagsDel(super::TagsDel),
-        #[prost(message, tag = "89")]
-        InstanceMultiAlloc(super::InstanceMultiAlloc),
-        #[prost(message, tag = "60")]
-        NodeMigrate(super::NodeMigrate),
-        #[prost(message, tag = "61")]
-        NodeEvacuate(super::NodeEvacuate),
-        #[prost(message, tag = "62")]
-        InstanceMove(super::InstanceMove),
-        #[prost(message, tag = "63")]
-        DisksRecreate(super::DisksRecreate),
-        #[prost(message, tag = "64")]
-        ClusterRename(super::ClusterRename),
-        #[prost(message, tag = "65")]
-        ClusterVerify(super::ClusterVerify),
-        #[prost(message, tag = "66")]
-        BackupRemove(super::BackupRemove),
-        #[prost(message, tag = "67")]
-        NetworkRename(super::NetworkRename),
-        #[prost(message, tag = "68")]
-        OsModify(super::OsModify),
-        #[prost(message, tag = "69")]
-        OsAdd(super::OsAdd),
-        #[prost(message, tag = "70")]
-        OsRemove(super::OsRemove),
-        #[prost(message, tag = "71")]
-        NodeRecover(super::NodeRecover),
-        #[prost(message, tag = "72")]
-        NodeFence(super::NodeFence),
-        #[prost(message, tag = "73")]
-        NodeRejoin(super::NodeRejoin),
-        #[prost(message, tag = "74")]
-        NodeMaintenance(super::NodeMaintenance),
-        #[prost(message, tag = "75")]
-        NodeRoll(super::NodeRoll),
-        #[prost(message, tag = "76")]
-        ClusterRoll(super::ClusterRoll),
-        #[prost(message, tag = "77")]
-        StorageAdd(super::StorageAdd),
-        #[prost(message, tag = "78")]
-        StorageModify(super::StorageModify),
-        #[prost(message, tag = "79")]
-        StorageRemove(super::StorageRemove),
-        #[prost(message, tag = "80")]
-        DisksActivate(super::DisksActivate),
-        #[prost(message, tag = "81")]
-        DisksDeactivate(super::DisksDeactivate),
-        #[prost(message, tag = "82")]
-        SnapshotCreate(super::SnapshotCreate),
-        #[prost(message, tag = "83")]
-        SnapshotRollback(super::SnapshotRollback),
-        #[prost(message, tag = "84")]
-        SnapshotRemove(super::SnapshotRemove),
-        #[prost(message, tag = "85")]
-        BackupVerify(super::BackupVerify),
-        #[prost(message, tag = "86")]
-        ScheduleAdd(super::ScheduleAdd),
-        #[prost(message, tag = "87")]
-        ScheduleModify(super::ScheduleModify),
-        #[prost(message, tag = "88")]
-        ScheduleRemove(super::ScheduleRemove),
-        #[prost(message, tag = "91")]
-        GanetiClusterImport(super::GanetiClusterImport),
-        #[prost(message, tag = "92")]
-        GanetiInstanceImport(super::GanetiInstanceImport),
-        #[prost(message, tag = "93")]
-        GanetiGiveBack(super::GanetiGiveBack),
-        #[prost(message, tag = "94")]
-        GanetiFinish(super::GanetiFinish),
-        #[prost(message, tag = "95")]
-        ClusterReconcile(super::ClusterReconcile),
-        #[prost(message, tag = "96")]
-        ClusterBalance(super::ClusterBalance),
-        #[prost(message, tag = "97")]
-        NodeFailover(super::NodeFailover),
-        #[prost(message, tag = "98")]
-        InstanceRebuild(super::InstanceRebuild),
-        #[prost(message, tag = "100")]
-        ProjectAdd(super::ProjectAdd),
-        #[prost(message, tag = "101")]
-        ProjectModify(super::ProjectModify),
-        #[prost(message, tag = "102")]
-        ProjectRemove(super::ProjectRemove),
-        #[prost(message, tag = "103")]
-        GrantAdd(super::GrantAdd),
-        #[prost(message, tag = "104")]
-        GrantRemove(super::GrantRemove),
-        #[prost(message, tag = "105")]
-        UserAdd(super::UserAdd),
-        #[prost(message, tag = "106")]
-        UserModify(super::UserModify),
-        #[prost(message, tag = "107")]
-        UserRemove(super::UserRemove),
-        #[prost(message, tag = "108")]
-        TokenAdd(super::TokenAdd),
-        #[prost(message, tag = "109")]
-        TokenRemove(super::TokenRemove),
-        #[prost(message, tag = "110")]
-        OidcSet(super::OidcSet),
-    }
-}
-/// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DeviceSettings {
-    #[prost(map = "string, string", tag = "1")]
-    pub values: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DeviceChange {
-    /// add, modify or remove.
-    #[prost(string, tag = "1")]
-    pub action: ::prost::alloc::string::String,
-    /// An index, a name or a UUID; -1 or empty for the last device, or to add at the end.
-    #[prost(string, tag = "2")]
-    pub device: ::prost::alloc::string::String,
-    #[prost(map = "string, string", tag = "3")]
-    pub values: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-/// A change of the cluster's defaults.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DefaultsChange {
-    #[prost(map = "string, string", tag = "1")]
-    pub hv_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "2")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "3")]
-    pub nic_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "4")]
-    pub disk_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// By the option of gnt-cluster modify, without its hyphens in front: for example ipolicy-bounds-specs.
-    #[prost(map = "string, string", tag = "5")]
-    pub ipolicy: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Replaces the SSH keys that every cloud-init seed gets.
-    #[prost(message, optional, tag = "6")]
-    pub ssh_keys: ::core::option::Option<TextList>,
-    /// The limit of each disk copy and resync, in MiB/s; 0 for none.
-    #[prost(uint32, optional, tag = "7")]
-    pub copy_bandwidth: ::core::option::Option<u32>,
-}
-/// A list that replaces another one. Unset leaves that unchanged.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TextList {
-    #[prost(string, repeated, tag = "1")]
-    pub items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// A change of an instance's cloud-init seed. What is unset stays.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CloudInitChange {
-    /// Default for a new instance: true if its OS is an uploaded image, or if it or the cluster has SSH keys, or it has user data.
-    #[prost(bool, optional, tag = "1")]
-    pub enabled: ::core::option::Option<bool>,
-    /// At most 32 public keys in OpenSSH's format.
-    #[prost(message, optional, tag = "2")]
-    pub ssh_keys: ::core::option::Option<TextList>,
-    /// At most 64 KiB; empty for none. Jobs show <redacted> instead.
-    #[prost(string, optional, tag = "3")]
-    pub user_data: ::core::option::Option<::prost::alloc::string::String>,
-    /// Accepts user data that cloud-init would ignore, for another program that reads the seed.
-    #[prost(bool, tag = "4")]
-    pub any_user_data: bool,
-}
-/// Options for choosing and checking nodes; see docs/placement.md.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PlacementOptions {
-    /// hail for the built-in allocator, or the name of a program in the master's allocator_dir. Nodes that an operation needs and
-    /// does not name are chosen even without it. DisksReplace and DisksRecreate choose new nodes only with it.
-    #[prost(string, optional, tag = "1")]
-    pub allocator: ::core::option::Option<::prost::alloc::string::String>,
-    /// The group to choose from. Default: any for a new instance, and its own for an existing one.
-    #[prost(string, optional, tag = "2")]
-    pub group: ::core::option::Option<::prost::alloc::string::String>,
-    /// Turns every violation into a warning.
-    #[prost(bool, tag = "3")]
-    pub ignore_capacity: bool,
-    /// Turns violations of N+1, vCPU limits and tag rules into warnings.
-    #[prost(bool, tag = "4")]
-    pub ignore_soft_errors: bool,
-    /// Treats chosen nodes like named ones: where capacity is not enforced, a lack of room is only a warning.
-    #[prost(bool, tag = "5")]
-    pub best_effort: bool,
-    /// For migrations, failovers and DisksReplace: replaces the named node if it has no room or its hooks deny.
-    #[prost(bool, tag = "6")]
-    pub is_proposal: bool,
-}
-/// OP_INIT_CLUSTER. Only on the local socket of a master without a cluster.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ClusterInit {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// fake or qemu; empty for qemu.
-    #[prost(string, tag = "2")]
-    pub hypervisor: ::prost::alloc::string::String,
-    /// Of the interface to hook scripts: 1 or 2. Default: 1.
-    #[prost(uint32, optional, tag = "3")]
-    pub hooks_version: ::core::option::Option<u32>,
-    /// Another address of the master, IP or IP/PREFIX, and the network device that has it: both or none.
-    #[prost(string, optional, tag = "4")]
-    pub master_netdev: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub master_ip: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "6")]
-    pub defaults: ::core::option::Option<DefaultsChange>,
-    #[prost(bool, tag = "7")]
-    pub ganeti_compat: bool,
-    /// As in ClusterModify.
-    #[prost(string, repeated, tag = "8")]
-    pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The IP address at which other hosts reach this one. Default: the master daemon's configured or detected address.
-    #[prost(string, optional, tag = "9")]
-    pub address: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_MASTER_FAILOVER. Only on the local socket of the master candidate that is to become master.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MasterFailover {}
-/// OP_ADD_NODE. The node must be pending.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Default: what the node advertised, else its source address.
-    #[prost(string, optional, tag = "2")]
-    pub primary_ip: ::core::option::Option<::prost::alloc::string::String>,
-    /// Default: the primary address.
-    #[prost(string, optional, tag = "3")]
-    pub secondary_ip: ::core::option::Option<::prost::alloc::string::String>,
-    /// Takes the place of a node of this name that is in the cluster already (a new machine or a new key).
-    #[prost(bool, tag = "4")]
-    pub readd: bool,
-    /// The group of nodes that it is in; default: the only one.
-    #[prost(string, optional, tag = "10")]
-    pub group: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_REMOVE_NODE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_INSTANCE_ADD.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Empty to let placement choose. A job shows the nodes that were chosen.
-    #[prost(string, tag = "2")]
-    pub primary: ::prost::alloc::string::String,
-    /// Only for mirror; unset to let placement choose.
-    #[prost(string, optional, tag = "3")]
-    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
-    /// diskless, file or mirror (also remote_raid1 and drbd).
-    #[prost(string, tag = "4")]
-    pub disk_template: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "5")]
-    pub disk_size_mib: u64,
-    #[prost(uint64, tag = "6")]
-    pub swap_size_mib: u64,
-    #[prost(uint64, tag = "7")]
-    pub memory_mib: u64,
-    #[prost(uint32, tag = "8")]
-    pub vcpus: u32,
-    #[prost(string, optional, tag = "9")]
-    pub ip: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, tag = "10")]
-    pub os: ::prost::alloc::string::String,
-    #[prost(bool, tag = "11")]
-    pub no_start: bool,
-    /// Set for an import.
-    #[prost(message, optional, tag = "12")]
-    pub source: ::core::option::Option<ImportSource>,
-    /// Copies are brought in sync later, while the guest computes.
-    #[prost(bool, tag = "13")]
-    pub no_wait_for_sync: bool,
-    /// The network that it is in. With it, `ip` may be `pool`: the first address of it that nobody has.
-    #[prost(string, optional, tag = "20")]
-    pub network: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "21")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// disk_size_mib, swap_size_mib, memory_mib, vcpus, ip and network are short for values of the fields below. Both forms for
-    /// one value are an error. In an import, each disk and NIC overrides the exported one at its index.
-    #[prost(message, repeated, tag = "30")]
-    pub disks: ::prost::alloc::vec::Vec<DeviceSettings>,
-    /// Empty for one default NIC.
-    #[prost(message, repeated, tag = "31")]
-    pub nics: ::prost::alloc::vec::Vec<DeviceSettings>,
-    #[prost(bool, tag = "32")]
-    pub no_nics: bool,
-    #[prost(map = "string, string", tag = "33")]
-    pub hv_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "34")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "35")]
-    pub os_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Accepts a variant that the OS definition does not list.
-    #[prost(bool, tag = "36")]
-    pub force_variant: bool,
-    /// Turns violations of the instance policy into warnings.
-    #[prost(bool, tag = "37")]
-    pub ignore_ipolicy: bool,
-    /// Leaves the disks empty and the instance down.
-    #[prost(bool, tag = "38")]
-    pub no_install: bool,
-    /// Stored, but shown only to the scripts of the OS definition. Jobs show <redacted> for each value.
-    #[prost(map = "string, string", tag = "39")]
-    pub os_params_private: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// The same, but not stored: the job fails if the master changes before the installation.
-    #[prost(map = "string, string", tag = "40")]
-    pub os_params_secret: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(message, optional, tag = "41")]
-    pub cloud_init: ::core::option::Option<CloudInitChange>,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// The storage pool of the disks that name none; by default that of the template.
-    #[prost(string, optional, tag = "51")]
-    pub pool: ::core::option::Option<::prost::alloc::string::String>,
-    /// Set for a clone. An empty disk_template then stands for the source's template and pools, and os must be empty.
-    #[prost(message, optional, tag = "52")]
-    pub clone_of: ::core::option::Option<CloneSource>,
-    /// Default: that of its source, else the only one in which a confined caller is an operator, else "default".
-    #[prost(string, optional, tag = "53")]
-    pub project: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CloneSource {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// By default, the instance as it is when the job runs.
-    #[prost(string, optional, tag = "2")]
-    pub snapshot: ::core::option::Option<::prost::alloc::string::String>,
-    /// A NIC stays in its network, and gets a new address from it if it had one. The tags are copied. InstanceAdd can name
-    /// others, and these fields leave them out.
-    #[prost(bool, tag = "3")]
-    pub omit_network: bool,
-    #[prost(bool, tag = "4")]
-    pub omit_ip: bool,
-    #[prost(bool, tag = "5")]
-    pub omit_tags: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ImportSource {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// The exported instance's name on that node, the export's uuid, or the absolute path of a directory.
-    #[prost(string, tag = "2")]
-    pub export: ::prost::alloc::string::String,
-    /// The exported network, IP address and tags are restored, unless InstanceAdd names others or these fields leave them out.
-    #[prost(bool, tag = "3")]
-    pub omit_network: bool,
-    #[prost(bool, tag = "4")]
-    pub omit_ip: bool,
-    #[prost(bool, tag = "5")]
-    pub omit_tags: bool,
-    /// By default the newest export.
-    #[prost(uint32, optional, tag = "6")]
-    pub generation: ::core::option::Option<u32>,
-    /// Copies the dumps of a Ganeti export as disk images, without the import script of the OS definition.
-    #[prost(bool, tag = "7")]
-    pub raw: bool,
-}
-/// OP_INSTANCE_MULTI_ALLOC: its commit submits a job for each instance.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceMultiAlloc {
-    /// 1 to 100.
-    #[prost(message, repeated, tag = "1")]
-    pub instances: ::prost::alloc::vec::Vec<InstanceAdd>,
-}
-/// OP_BACKUP_EXPORT.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupExport {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    #[prost(bool, tag = "3")]
-    pub no_shutdown: bool,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "10")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-    /// Any of the following adds a generation instead of replacing the plain export.
-    /// Stores only the changes since the last generation, and implies no_shutdown.
-    #[prost(bool, tag = "11")]
-    pub incremental: bool,
-    /// Keeps so many of the generations that have no schedule.
-    #[prost(uint32, optional, tag = "12")]
-    pub keep: ::core::option::Option<u32>,
-    /// The schedule to which the generation belongs, and whose retention applies. Implies incremental.
-    #[prost(string, optional, tag = "13")]
-    pub schedule: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_BACKUP_REMOVE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupRemove {
-    /// The exported instance's name; the instance may be gone.
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// The node that stores the export.
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    /// Removes this generation instead of the plain export.
-    #[prost(uint32, optional, tag = "3")]
-    pub generation: ::core::option::Option<u32>,
-    /// Removes the plain export and all generations.
-    #[prost(bool, tag = "4")]
-    pub all: bool,
-    /// Chooses among the exports of several instances that had the name: this one, or with `all` those of its owner.
-    #[prost(string, optional, tag = "5")]
-    pub uuid: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_INSTANCE_START.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceStart {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub force: bool,
-    /// For this start only.
-    #[prost(map = "string, string", tag = "3")]
-    pub hv_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "4")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Set by the master for an automatic restart, which is refused if the instance was shut down or has moved since.
-    #[prost(uint64, optional, tag = "5")]
-    pub restart_generation: ::core::option::Option<u64>,
-}
-/// OP_INSTANCE_SHUTDOWN.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceShutdown {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "2")]
-    pub timeout_s: ::core::option::Option<u32>,
-    /// The operator has made sure that the primary, which is marked offline, runs the guest no more.
-    #[prost(bool, tag = "3")]
-    pub fenced: bool,
-    /// Accepts an instance that is marked offline.
-    #[prost(bool, tag = "4")]
-    pub force: bool,
-}
-/// OP_INSTANCE_MODIFY. What is absent stays.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceModify {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(uint64, optional, tag = "2")]
-    pub memory_mib: ::core::option::Option<u64>,
-    #[prost(uint32, optional, tag = "3")]
-    pub vcpus: ::core::option::Option<u32>,
-    /// `none` takes the address away; `pool` is the first of the network that nobody has.
-    #[prost(string, optional, tag = "4")]
-    pub ip: ::core::option::Option<::prost::alloc::string::String>,
-    /// `none` takes it out of its network, and its address away. To be named with each new address of an instance of a network.
-    #[prost(string, optional, tag = "20")]
-    pub network: ::core::option::Option<::prost::alloc::string::String>,
-    /// Applied in order. memory_mib, vcpus, ip and network are short for maxmem, vcpus and a change of NIC 0.
-    #[prost(message, repeated, tag = "30")]
-    pub disks: ::prost::alloc::vec::Vec<DeviceChange>,
-    #[prost(message, repeated, tag = "31")]
-    pub nics: ::prost::alloc::vec::Vec<DeviceChange>,
-    /// Nothing is reinstalled.
-    #[prost(string, optional, tag = "32")]
-    pub os: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(map = "string, string", tag = "33")]
-    pub hv_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "34")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "35")]
-    pub os_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Accepts a variant that the OS definition does not list.
-    #[prost(bool, tag = "36")]
-    pub force_variant: bool,
-    /// Turns violations of the instance policy into warnings.
-    #[prost(bool, tag = "37")]
-    pub ignore_ipolicy: bool,
-    /// Converts all disks between file and mirror; for the latter, placement chooses the secondary node unless it is set.
-    #[prost(string, optional, tag = "38")]
-    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "39")]
-    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(bool, tag = "40")]
-    pub no_wait_for_sync: bool,
-    /// An instance that is marked offline is down and cannot be started.
-    #[prost(bool, optional, tag = "41")]
-    pub offline: ::core::option::Option<bool>,
-    /// As in InstanceAdd.
-    #[prost(map = "string, string", tag = "42")]
-    pub os_params_private: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(message, optional, tag = "43")]
-    pub cloud_init: ::core::option::Option<CloudInitChange>,
-    /// The changes of devices that a running guest gets at once. Empty: additions and removals, where possible. if-possible:
-    /// changes of NICs too. required: the same, and the job fails if one is not possible. never: none.
-    #[prost(string, tag = "44")]
-    pub hotplug: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// Moves all disks to this storage pool.
-    #[prost(string, optional, tag = "51")]
-    pub pool: ::core::option::Option<::prost::alloc::string::String>,
-    /// Moves it to this project, with its snapshots and backups. It needs the role admin.
-    #[prost(string, optional, tag = "52")]
-    pub project: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_INSTANCE_FAILOVER.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceFailover {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub ignore_consistency: bool,
-    /// The operator has made sure that the old primary, which is marked offline, runs the guest no more.
-    #[prost(bool, tag = "3")]
-    pub fenced: bool,
-    /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
-    #[prost(string, optional, tag = "4")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "10")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-    /// Set by the master for an automatic recovery: the instance must be up with this generation on a lost node.
-    #[prost(uint64, optional, tag = "11")]
-    pub recover_generation: ::core::option::Option<u64>,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_INSTANCE_REMOVE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceRemove {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "10")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-}
-/// OP_INSTANCE_ADD_MDDRBD.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MirrorAdd {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// An index, a name or a UUID.
-    #[prost(string, tag = "2")]
-    pub disk: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub node: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_INSTANCE_REMOVE_MDDRBD.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MirrorRemove {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub disk: ::prost::alloc::string::String,
-    #[prost(uint32, tag = "3")]
-    pub disk_id: u32,
-}
-/// OP_INSTANCE_REPLACE_DISKS.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DisksReplace {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Default: the current secondary.
-    #[prost(string, optional, tag = "2")]
-    pub new_secondary: ::core::option::Option<::prost::alloc::string::String>,
-    /// The primary's files are made anew, from the copies, instead of the copies.
-    #[prost(bool, tag = "3")]
-    pub on_primary: bool,
-    /// Repairs only the replicas that are not in sync. A master before 0.3.0 ignores this, and replaces all.
-    #[prost(bool, tag = "4")]
-    pub auto: bool,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ClusterModify {
-    /// What is unspecified stays.
-    #[prost(message, optional, tag = "1")]
-    pub hooks: ::core::option::Option<HookPolicy>,
-    /// Sets hook_on_error back to its default.
-    #[prost(bool, tag = "2")]
-    pub on_error_default: bool,
-    /// Short for the hypervisor parameter accel: auto, kvm or tcg.
-    #[prost(string, optional, tag = "3")]
-    pub accel: ::core::option::Option<::prost::alloc::string::String>,
-    /// Short for the NIC parameters mode and link: none, user or bridge:NAME.
-    #[prost(string, optional, tag = "4")]
-    pub nic: ::core::option::Option<::prost::alloc::string::String>,
-    /// A program that makes sure that a node is off, run on the master as COMMAND NODE ADDRESS; empty for none.
-    #[prost(string, optional, tag = "5")]
-    pub fence_command: ::core::option::Option<::prost::alloc::string::String>,
-    /// Jobs that had not begun when the master stopped go on only if none was away for longer; 0 for any time.
-    #[prost(uint64, optional, tag = "6")]
-    pub resume_limit_ms: ::core::option::Option<u64>,
-    /// The network device that has the master address, and the address: IP or IP/PREFIX; empty for none.
-    #[prost(string, optional, tag = "7")]
-    pub master_netdev: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "8")]
-    pub master_ip: ::core::option::Option<::prost::alloc::string::String>,
-    /// Command lines that admins may run on nodes: an absolute program and its arguments, one blank between, * for any one.
-    #[prost(string, repeated, tag = "30")]
-    pub allow_commands: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "31")]
-    pub disallow_commands: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Absolute paths of files that admins may copy to nodes.
-    #[prost(string, repeated, tag = "32")]
-    pub allow_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "33")]
-    pub disallow_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Rows of hook_policy: what differs in single directories.
-    #[prost(message, repeated, tag = "20")]
-    pub hook_policy: ::prost::alloc::vec::Vec<HookPolicyRow>,
-    #[prost(message, optional, tag = "40")]
-    pub defaults: ::core::option::Option<DefaultsChange>,
-    /// Selects Ganeti's meaning where it conflicts with that of earlier releases.
-    #[prost(bool, optional, tag = "41")]
-    pub ganeti_compat: ::core::option::Option<bool>,
-    /// Directories on the nodes below which hypervisor parameters may name files.
-    #[prost(string, repeated, tag = "42")]
-    pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "43")]
-    pub disallow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// A change of what holds in one directory of hooks.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct HookPolicyRow {
-    /// For example instance-add-pre.d.
-    #[prost(string, tag = "1")]
-    pub directory: ::prost::alloc::string::String,
-    /// What was set before is gone.
-    #[prost(bool, tag = "2")]
-    pub reset: bool,
-    /// What is set; the rest stays. Without master_required and timeout_max_ms, which are the cluster's.
-    #[prost(message, optional, tag = "3")]
-    pub set: ::core::option::Option<HookPolicy>,
-}
-/// All instances must be gone, and all nodes but the master.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterDestroy {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeModify {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(bool, optional, tag = "2")]
-    pub offline: ::core::option::Option<bool>,
-    #[prost(bool, optional, tag = "3")]
-    pub drained: ::core::option::Option<bool>,
-    /// Admins only: the certificate authority's key goes with the office.
-    #[prost(bool, optional, tag = "6")]
-    pub master_candidate: ::core::option::Option<bool>,
-    #[prost(string, optional, tag = "4")]
-    pub primary_ip: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub secondary_ip: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// Renews the certificates of the nodes named, or of all.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CertificatesRenew {
-    #[prost(string, repeated, tag = "1")]
-    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Also replaces the CA and the master key; for all nodes only.
-    #[prost(bool, tag = "2")]
-    pub new_ca: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClientCertificateSign {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// reader, operator or admin.
-    #[prost(string, tag = "2")]
-    pub role: ::prost::alloc::string::String,
-    #[prost(bytes = "vec", tag = "3")]
-    pub csr_der: ::prost::alloc::vec::Vec<u8>,
-    /// It may ask for people who have logged in to it, each with the lower of both roles.
-    #[prost(bool, tag = "4")]
-    pub gateway: bool,
-    /// The project in which it has its role; unset for the whole cluster.
-    #[prost(string, optional, tag = "5")]
-    pub project: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClientCertificateRevoke {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_JOB_REPAIR: does what the job's undo could not, where it is still wanted, and frees the locks of a blocked job.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct JobRepair {
-    #[prost(uint64, tag = "1")]
-    pub job: u64,
-}
-/// OP_INSTANCE_REBOOT.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceReboot {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// soft, hard or full; empty for soft.
-    #[prost(string, tag = "2")]
-    pub kind: ::prost::alloc::string::String,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "10")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-}
-/// OP_INSTANCE_REINSTALL. What the disks hold is gone.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceReinstall {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Default: its own.
-    #[prost(string, optional, tag = "2")]
-    pub os: ::core::option::Option<::prost::alloc::string::String>,
-    /// For dry runs only: checks an instance that is up as if it had been shut down first.
-    #[prost(bool, tag = "3")]
-    pub after_shutdown: bool,
-    /// Stored with the instance.
-    #[prost(map = "string, string", tag = "4")]
-    pub os_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(bool, tag = "5")]
-    pub force_variant: bool,
-    /// As in InstanceAdd.
-    #[prost(map = "string, string", tag = "6")]
-    pub os_params_private: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "7")]
-    pub os_params_secret: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(message, optional, tag = "8")]
-    pub cloud_init: ::core::option::Option<CloudInitChange>,
-}
-/// OP_INSTANCE_RENAME.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceRename {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub new_name: ::prost::alloc::string::String,
-}
-/// OP_INSTANCE_GROW_DISK.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DiskGrow {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// An index, a name or a UUID.
-    #[prost(string, tag = "2")]
-    pub disk: ::prost::alloc::string::String,
-    /// By so many MiB.
-    #[prost(uint64, tag = "3")]
-    pub by_mib: u64,
-    /// by_mib is the new size.
-    #[prost(bool, tag = "4")]
-    pub absolute: bool,
-    #[prost(bool, tag = "5")]
-    pub ignore_ipolicy: bool,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_INSTANCE_MIGRATE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceMigrate {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
-    #[prost(string, optional, tag = "2")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// Migrates a guest to a node that lacks some of its CPU features.
-    #[prost(bool, tag = "3")]
-    pub ignore_cpu_mismatch: bool,
-    /// Fails over an instance that cannot be migrated.
-    #[prost(bool, tag = "4")]
-    pub allow_failover: bool,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// Copies all disks into this storage pool.
-    #[prost(string, optional, tag = "51")]
-    pub pool: ::core::option::Option<::prost::alloc::string::String>,
-    /// Copies unmirrored local disks to the new node.
-    #[prost(bool, tag = "52")]
-    pub copy_disks: bool,
-}
-/// OP_INSTANCE_MIRRORS_SETTLE: the configuration follows what the instance's mirrors do.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MirrorsSettle {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-}
-/// OP_INSTANCE_MIRRORS_SYNC: copies that miss writes are brought in sync again.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MirrorsSync {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-}
-/// OP_GROUP_ADD: a group of nodes, still without any.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// preferred, last_resort or unallocable; empty for preferred.
-    #[prost(string, tag = "2")]
-    pub alloc_policy: ::prost::alloc::string::String,
-    /// As in DefaultsChange.
-    #[prost(map = "string, string", tag = "3")]
-    pub ipolicy: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-/// OP_GROUP_MODIFY. What is absent stays.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupModify {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "2")]
-    pub alloc_policy: ::core::option::Option<::prost::alloc::string::String>,
-    /// As in DefaultsChange.
-    #[prost(map = "string, string", tag = "3")]
-    pub ipolicy: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-/// OP_GROUP_REMOVE. It has no nodes.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_GROUP_RENAME.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupRename {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub new_name: ::prost::alloc::string::String,
-}
-/// OP_GROUP_ASSIGN_NODES: nodes go to another group.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupAssignNodes {
-    #[prost(string, tag = "1")]
-    pub group: ::prost::alloc::string::String,
-    #[prost(string, repeated, tag = "2")]
-    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_NETWORK_ADD.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// For example 198.51.100.0/24; from /16 to /30.
-    #[prost(string, tag = "2")]
-    pub subnet: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "3")]
-    pub gateway: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "4")]
-    pub subnet6: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub gateway6: ::core::option::Option<::prost::alloc::string::String>,
-    /// The first three octets of its instances' MAC addresses, for example aa:00:55.
-    #[prost(string, optional, tag = "6")]
-    pub mac_prefix: ::core::option::Option<::prost::alloc::string::String>,
-    /// Addresses that no instance gets.
-    #[prost(string, repeated, tag = "7")]
-    pub reserved: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "8")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The addresses of the name servers that cloud-init configures.
-    #[prost(string, repeated, tag = "9")]
-    pub dns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_NETWORK_REMOVE. Nothing uses it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_NETWORK_RENAME.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkRename {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub new_name: ::prost::alloc::string::String,
-}
-/// OP_NETWORK_MODIFY. What is absent stays; `none` takes it away.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkModify {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "2")]
-    pub gateway: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "3")]
-    pub subnet6: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "4")]
-    pub gateway6: ::core::option::Option<::prost::alloc::string::String>,
-    /// Of instances that come into it from now on.
-    #[prost(string, optional, tag = "5")]
-    pub mac_prefix: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "6")]
-    pub reserve: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "7")]
-    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "8")]
-    pub dns: ::core::option::Option<TextList>,
-}
-/// OP_NETWORK_CONNECT: instances on the group's nodes can be in the network.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkConnect {
-    #[prost(string, tag = "1")]
-    pub network: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub group: ::prost::alloc::string::String,
-    /// bridged or routed.
-    #[prost(string, tag = "3")]
-    pub mode: ::prost::alloc::string::String,
-    /// A bridge on each node of the group, or a routing table (empty for the main one).
-    #[prost(string, tag = "4")]
-    pub link: ::prost::alloc::string::String,
-    /// As the NIC parameter; only for bridged.
-    #[prost(string, tag = "5")]
-    pub vlan: ::prost::alloc::string::String,
-}
-/// OP_NETWORK_DISCONNECT. No instance on the group's nodes is in the network.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkDisconnect {
-    #[prost(string, tag = "1")]
-    pub network: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub group: ::prost::alloc::string::String,
-}
-/// OP_TAGS_SET: adds tags.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TagsSet {
-    #[prost(message, optional, tag = "1")]
-    pub object: ::core::option::Option<TagObject>,
-    #[prost(string, repeated, tag = "2")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_TAGS_DEL: takes tags away; each must be there.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TagsDel {
-    #[prost(message, optional, tag = "1")]
-    pub object: ::core::option::Option<TagObject>,
-    #[prost(string, repeated, tag = "2")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_NODE_MIGRATE: its commit asks for a job for each instance whose primary the node is.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeMigrate {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// What can't leave stays, and is told; else nothing leaves then.
-    #[prost(bool, tag = "2")]
-    pub ignore_unmovable: bool,
-    #[prost(bool, tag = "3")]
-    pub ignore_cpu_mismatch: bool,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// Copies unmirrored local disks to the new node.
-    #[prost(bool, tag = "51")]
-    pub copy_disks: bool,
-}
-/// OP_NODE_EVACUATE: its commit asks for a job or two for each instance that leaves the node.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeEvacuate {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// all, primaries or secondaries; empty for all.
-    #[prost(string, tag = "2")]
-    pub which: ::prost::alloc::string::String,
-    /// Gets the copies; by default placement chooses a node of the same group for each instance.
-    #[prost(string, optional, tag = "3")]
-    pub new_secondary: ::core::option::Option<::prost::alloc::string::String>,
-    /// Of all failovers.
-    #[prost(bool, tag = "4")]
-    pub ignore_consistency: bool,
-    #[prost(bool, tag = "5")]
-    pub fenced: bool,
-    /// What can't leave stays, and is told; else nothing leaves then.
-    #[prost(bool, tag = "6")]
-    pub ignore_unmovable: bool,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// Copies unmirrored local disks to the new node.
-    #[prost(bool, tag = "51")]
-    pub copy_disks: bool,
-}
-/// OP_INSTANCE_MOVE: the instance is down while its disks are copied.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceMove {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Empty to let placement choose.
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "10")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// Copies all disks into this storage pool.
-    #[prost(string, optional, tag = "51")]
-    pub pool: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_INSTANCE_RECREATE_DISKS: new, empty disks in the place of lost ones.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DisksRecreate {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Indexes, names or UUIDs; empty for all.
-    #[prost(string, repeated, tag = "2")]
-    pub disks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The primary afterwards, and the secondary; empty where they stay.
-    #[prost(string, repeated, tag = "3")]
-    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_CLUSTER_RENAME.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterRename {
-    #[prost(string, tag = "1")]
-    pub new_name: ::prost::alloc::string::String,
-}
-/// OP_CLUSTER_VERIFY: the site's own checks, which are its scripts; the rest of a verification is QueryService.Verify.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterVerify {}
-/// OP_OS_MODIFY: changes the defaults for the instances of an OS definition or variant.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct OsModify {
-    #[prost(string, tag = "1")]
-    pub os: ::prost::alloc::string::String,
-    #[prost(map = "string, string", tag = "2")]
-    pub hv_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "3")]
-    pub os_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// As in InstanceAdd.
-    #[prost(map = "string, string", tag = "4")]
-    pub os_params_private: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-/// OP_OS_ADD: turns an upload into an image. The last three fields come from ImageService.UploadImage.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OsAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    /// A UUID.
-    #[prost(string, tag = "3")]
-    pub upload: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "4")]
-    pub content: ::core::option::Option<ImageContent>,
-}
-/// OP_OS_REMOVE: removes an uploaded image. Instances that were installed from it are not affected.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OsRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_NODE_RECOVER.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeRecover {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_NODE_FENCE. The master submits it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeFence {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_NODE_REJOIN. The master submits it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeRejoin {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub ends_probation: bool,
-}
-/// OP_NODE_MAINTENANCE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeMaintenance {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub on: bool,
-    /// Leaves running instances that cannot be moved.
-    #[prost(bool, tag = "3")]
-    pub ignore_unmovable: bool,
-    /// Submits no jobs to move instances.
-    #[prost(bool, tag = "4")]
-    pub keep_instances: bool,
-    /// Copies unmirrored local disks to the new node.
-    #[prost(bool, tag = "5")]
-    pub copy_disks: bool,
-}
-/// OP_NODE_ROLL. The previous job of a roll submits it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeRoll {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// The UUID of its chain of jobs.
-    #[prost(string, tag = "2")]
-    pub chain: ::prost::alloc::string::String,
-}
-/// OP_CLUSTER_ROLL.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterRoll {
-    /// start, resume, skip or abort.
-    #[prost(string, tag = "1")]
-    pub action: ::prost::alloc::string::String,
-    /// In order. Empty for all online nodes, with the master last.
-    #[prost(string, repeated, tag = "2")]
-    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Fails unless each host reboots.
-    #[prost(bool, tag = "3")]
-    pub expect_reboot: bool,
-    /// Runs the scripts even though instances that cannot be moved run on the node.
-    #[prost(bool, tag = "4")]
-    pub ignore_unmovable: bool,
-    /// The limit of each wait; default 1800.
-    #[prost(uint32, optional, tag = "5")]
-    pub timeout_s: ::core::option::Option<u32>,
-}
-/// OP_INSTANCE_SNAPSHOT
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotCreate {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// By default the time in UTC.
-    #[prost(string, optional, tag = "2")]
-    pub name: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_INSTANCE_ROLLBACK: the instance must be down.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotRollback {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// May be omitted if the instance has only one snapshot.
-    #[prost(string, optional, tag = "2")]
-    pub name: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "3")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_INSTANCE_SNAPSHOT_REMOVE
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotRemove {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// May be omitted if the instance has only one snapshot.
-    #[prost(string, optional, tag = "2")]
-    pub name: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_BACKUP_VERIFY
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupVerify {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    /// By default all generations, and the plain export.
-    #[prost(uint32, optional, tag = "3")]
-    pub generation: ::core::option::Option<u32>,
-}
-/// Unset fields keep their value or their default.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScheduleSettings {
-    /// The node that stores the generations. A new schedule needs one.
-    #[prost(string, optional, tag = "1")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// HH:MM or HH:MM:SS in UTC, by default 02:00.
-    #[prost(string, optional, tag = "2")]
-    pub at: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "3")]
-    pub instances: ::core::option::Option<TextList>,
-    /// Also selects the instances that have any of these.
-    #[prost(message, optional, tag = "4")]
-    pub tags: ::core::option::Option<TextList>,
-    /// By default 7.
-    #[prost(uint32, optional, tag = "5")]
-    pub keep_daily: ::core::option::Option<u32>,
-    /// By default 4.
-    #[prost(uint32, optional, tag = "6")]
-    pub keep_weekly: ::core::option::Option<u32>,
-    /// Most jobs at a time, by default 2.
-    #[prost(uint32, optional, tag = "7")]
-    pub parallel: ::core::option::Option<u32>,
-    /// A backup is missed once it has been due for so long, by default 6 h.
-    #[prost(uint64, optional, tag = "8")]
-    pub window_ms: ::core::option::Option<u64>,
-}
-/// OP_BACKUP_SCHEDULE_ADD
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScheduleAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub settings: ::core::option::Option<ScheduleSettings>,
-}
-/// OP_BACKUP_SCHEDULE_MODIFY
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScheduleModify {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub settings: ::core::option::Option<ScheduleSettings>,
-}
-/// OP_BACKUP_SCHEDULE_REMOVE
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScheduleRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// Takes over the defaults, groups, networks, pools and tags of a Ganeti cluster, and reserves its addresses. May be repeated.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GanetiClusterImport {
-    /// Any node that is also in the Ganeti cluster; by default the master.
-    #[prost(string, optional, tag = "1")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// Takes over an instance of Ganeti, with its disks in place.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GanetiInstanceImport {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Keeps the guest running, or else fails.
-    #[prost(bool, tag = "2")]
-    pub live: bool,
-    /// Limit of a clean shutdown; default 120.
-    #[prost(uint32, optional, tag = "3")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-}
-/// Returns an imported instance to Ganeti, with a reboot.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GanetiGiveBack {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Limit of a clean shutdown; default 120.
-    #[prost(uint32, optional, tag = "2")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-}
-/// Closes the way back, and deletes the links and volumes that only Ganeti would use.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GanetiFinish {
-    /// Empty for all, which also ends the move.
-    #[prost(string, repeated, tag = "1")]
-    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Ends the move without asking Ganeti, and deletes nothing.
-    #[prost(bool, tag = "2")]
-    pub abandon: bool,
-}
-/// OP_CLUSTER_RECONCILE: adopts the differences that WatcherService.CompareWithNodes reports as adoptable.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterReconcile {
-    /// Empty for all instances, and the backups.
-    #[prost(string, repeated, tag = "1")]
-    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For one instance: the node, or the volumes, whose data it keeps.
-    #[prost(string, repeated, tag = "2")]
-    pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_CLUSTER_BALANCE. Like the next two, it is a workflow: its job ends after its child_jobs, succeeds if
-/// they all do, and passes a cancel on to them.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ClusterBalance {
-    /// As PlanBalance returned them.
-    #[prost(message, repeated, tag = "1")]
-    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
-}
-/// OP_NODE_FAILOVER: an InstanceFailover with these options for each primary instance.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeFailover {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub ignore_consistency: bool,
-    #[prost(bool, tag = "3")]
-    pub fenced: bool,
-    #[prost(uint32, optional, tag = "4")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_INSTANCE_REBUILD: dry runs, a shutdown if the instance is up, the reinstallation, and a start.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceRebuild {
-    /// Its after_shutdown has no effect.
-    #[prost(message, optional, tag = "1")]
-    pub reinstall: ::core::option::Option<InstanceReinstall>,
-    #[prost(bool, tag = "2")]
-    pub start: bool,
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum JobEnding {
-    Unspecified = 0,
-    Success = 1,
-    Error = 2,
-    Canceled = 3,
-}
-impl JobEnding {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "JOB_ENDING_UNSPECIFIED",
-            Self::Success => "JOB_ENDING_SUCCESS",
-            Self::Error => "JOB_ENDING_ERROR",
-            Self::Canceled => "JOB_ENDING_CANCELED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "JOB_ENDING_UNSPECIFIED" => Some(Self::Unspecified),
-            "JOB_ENDING_SUCCESS" => Some(Self::Success),
-            "JOB_ENDING_ERROR" => Some(Self::Error),
-            "JOB_ENDING_CANCELED" => Some(Self::Canceled),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod operation_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Clients built on gRPC's C core (Python, Ruby, C++) must set `grpc.default_authority` on the master's unix socket.
-    #[derive(Debug, Clone)]
-    pub struct OperationServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl OperationServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> OperationServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> OperationServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            OperationServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Submits an operation; when this answers, the job is durable.
-        pub async fn submit(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SubmitRequest>,
-        ) -> std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.OperationService/Submit",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.OperationService", "Submit"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod operation_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with OperationServiceServer.
-    pub trait OperationService: std::marker::Send + std::marker::Sync + 'static {
-        /// Submits an operation; when this answers, the job is durable.
-        fn submit(
-            &self,
-            request: tonic::Request<super::SubmitRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>> + std::marker::Send;
-    }
-    /// Clients built on gRPC's C core (Python, Ruby, C++) must set `grpc.default_authority` on the master's unix socket.
-    #[derive(Debug)]
-    pub struct OperationServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> OperationServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for OperationServiceServer<T>
-    where
-        T: OperationService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.OperationService/Submit" => {
-                    #[allow(non_camel_case_types)]
-                    struct SubmitSvc<T: OperationService>(pub Arc<T>);
-                    impl<
-                        T: OperationService,
-                    > tonic::server::UnaryService<super::SubmitRequest>
-                    for SubmitSvc<T> {
-                        type Response = super::SubmitResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SubmitRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as OperationService>::submit(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SubmitSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for OperationServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.OperationService";
-    impl<T> tonic::server::NamedService for OperationServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopyProgress {
     #[prost(enumeration = "CopyKind", tag = "1")]
@@ -13330,2473 +10266,6 @@ impl CopyKind {
             "COPY_KIND_MEMORY" => Some(Self::Memory),
             _ => None,
         }
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetJobRequest {
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListJobsRequest {
-    /// Only those that are not finished.
-    #[prost(bool, tag = "1")]
-    pub active: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListJobsResponse {
-    /// Without reports and log.
-    #[prost(message, repeated, tag = "1")]
-    pub jobs: ::prost::alloc::vec::Vec<Job>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FollowJobRequest {
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    /// The job whose script follows (GANETI_JOB_ID); 0 for none. Refused where the job waits for that one.
-    #[prost(uint64, tag = "2")]
-    pub parent_job: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CancelJobRequest {
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    /// Its scripts and calls are ended on all nodes, and it is not waited for.
-    #[prost(bool, tag = "2")]
-    pub kill: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CancelJobResponse {
-    /// In words, what the cancel did.
-    #[prost(string, tag = "1")]
-    pub message: ::prost::alloc::string::String,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RetryJobRequest {
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RetryJobResponse {
-    /// The effect of the request, in words.
-    #[prost(string, tag = "1")]
-    pub message: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ArchiveJobsRequest {
-    /// These jobs; one that can't be archived is named with the reason, and the others are.
-    #[prost(uint64, repeated, tag = "1")]
-    pub ids: ::prost::alloc::vec::Vec<u64>,
-    /// Instead of ids: all that were over so many milliseconds ago.
-    #[prost(uint64, optional, tag = "2")]
-    pub older_than_ms: ::core::option::Option<u64>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ArchiveJobsResponse {
-    #[prost(uint64, repeated, tag = "1")]
-    pub archived: ::prost::alloc::vec::Vec<u64>,
-    #[prost(message, repeated, tag = "2")]
-    pub kept: ::prost::alloc::vec::Vec<KeptJob>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KeptJob {
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    #[prost(string, tag = "2")]
-    pub reason: ::prost::alloc::string::String,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetQueueRequest {}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetQueueRequest {
-    #[prost(bool, optional, tag = "1")]
-    pub drained: ::core::option::Option<bool>,
-    #[prost(bool, optional, tag = "2")]
-    pub paused: ::core::option::Option<bool>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct QueueInfo {
-    /// No job is taken.
-    #[prost(bool, tag = "1")]
-    pub drained: bool,
-    /// No job that waits starts.
-    #[prost(bool, tag = "2")]
-    pub paused: bool,
-    /// Jobs that wait, that have their locks, that hold locks though they are over, that are over.
-    #[prost(uint32, tag = "3")]
-    pub waiting: u32,
-    #[prost(uint32, tag = "4")]
-    pub running: u32,
-    #[prost(uint32, tag = "5")]
-    pub blocked: u32,
-    #[prost(uint32, tag = "6")]
-    pub ended: u32,
-    #[prost(uint64, tag = "7")]
-    pub archived: u64,
-    /// Bounds of waiting and running jobs.
-    #[prost(uint32, tag = "8")]
-    pub waiting_max: u32,
-    #[prost(uint32, tag = "9")]
-    pub running_max: u32,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct JobError {
-    #[prost(enumeration = "ErrorKind", tag = "1")]
-    pub kind: i32,
-    #[prost(string, tag = "2")]
-    pub message: ::prost::alloc::string::String,
-    /// Every node and script that denied.
-    #[prost(message, repeated, tag = "3")]
-    pub objections: ::prost::alloc::vec::Vec<Objection>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Objection {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// Absent where the node as a whole failed.
-    #[prost(message, optional, tag = "2")]
-    pub script: ::core::option::Option<ScriptResult>,
-    #[prost(string, optional, tag = "3")]
-    pub reason: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct NodeReport {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub result: ::core::option::Option<HookResult>,
-    /// Set when the node was not reached (whole or in the middle).
-    #[prost(string, optional, tag = "3")]
-    pub not_reached: ::core::option::Option<::prost::alloc::string::String>,
-    /// The run's end is unknown.
-    #[prost(bool, tag = "4")]
-    pub lost: bool,
-    #[prost(uint64, tag = "5")]
-    pub duration_ms: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LogLine {
-    #[prost(uint64, tag = "1")]
-    pub time_ms: u64,
-    #[prost(enumeration = "LogLevel", tag = "2")]
-    pub level: i32,
-    #[prost(string, tag = "3")]
-    pub text: ::prost::alloc::string::String,
-    /// Another line sums it up, as for each script that succeeded after the operation.
-    #[prost(bool, tag = "4")]
-    pub is_detail: bool,
-}
-/// Milliseconds spent in each part; absent for parts not reached.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Timings {
-    #[prost(uint64, optional, tag = "1")]
-    pub locks_ms: ::core::option::Option<u64>,
-    #[prost(uint64, optional, tag = "2")]
-    pub pre_ms: ::core::option::Option<u64>,
-    #[prost(uint64, optional, tag = "3")]
-    pub steps_ms: ::core::option::Option<u64>,
-    #[prost(uint64, optional, tag = "4")]
-    pub commit_ms: ::core::option::Option<u64>,
-    #[prost(uint64, optional, tag = "5")]
-    pub post_ms: ::core::option::Option<u64>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FailedUndo {
-    #[prost(string, tag = "1")]
-    pub step: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub error: ::prost::alloc::string::String,
-    /// The same was done since, or need not be done any more.
-    #[prost(bool, tag = "4")]
-    pub repaired: bool,
-    /// Always equals repaired, which had this name in release 5759b74.
-    #[prost(bool, tag = "5")]
-    pub made_good: bool,
-}
-/// The call of a killed job whose end its node has not confirmed; the job holds its locks until it does.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BlockedCall {
-    #[prost(string, tag = "1")]
-    pub step: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    #[prost(string, repeated, tag = "3")]
-    pub locks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Job {
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    #[prost(string, tag = "2")]
-    pub uuid: ::prost::alloc::string::String,
-    /// For example OP_INSTANCE_START.
-    #[prost(string, tag = "3")]
-    pub op_id: ::prost::alloc::string::String,
-    /// For example INSTANCE_START(web1).
-    #[prost(string, tag = "4")]
-    pub summary: ::prost::alloc::string::String,
-    #[prost(enumeration = "JobStatus", tag = "5")]
-    pub status: i32,
-    #[prost(message, optional, tag = "6")]
-    pub error: ::core::option::Option<JobError>,
-    #[prost(string, tag = "7")]
-    pub user: ::prost::alloc::string::String,
-    #[prost(string, tag = "8")]
-    pub reason: ::prost::alloc::string::String,
-    #[prost(bool, tag = "9")]
-    pub dry_run: bool,
-    /// Milliseconds since 1970 by the master's clock.
-    #[prost(uint64, tag = "10")]
-    pub submitted_ms: u64,
-    #[prost(uint64, optional, tag = "11")]
-    pub started_ms: ::core::option::Option<u64>,
-    #[prost(uint64, optional, tag = "12")]
-    pub ended_ms: ::core::option::Option<u64>,
-    /// queued, locking, deferred, pre-hooks, steps, commit, cleanup, post-hooks, undo, done
-    #[prost(string, tag = "13")]
-    pub phase: ::prost::alloc::string::String,
-    /// What a waiting job waits for, in words, with the number of the job that it is.
-    #[prost(string, tag = "14")]
-    pub waiting_for: ::prost::alloc::string::String,
-    #[prost(message, repeated, tag = "15")]
-    pub pre: ::prost::alloc::vec::Vec<NodeReport>,
-    #[prost(message, repeated, tag = "16")]
-    pub post: ::prost::alloc::vec::Vec<NodeReport>,
-    #[prost(message, repeated, tag = "17")]
-    pub log: ::prost::alloc::vec::Vec<LogLine>,
-    #[prost(message, optional, tag = "18")]
-    pub timings: ::core::option::Option<Timings>,
-    #[prost(message, repeated, tag = "19")]
-    pub failed_undos: ::prost::alloc::vec::Vec<FailedUndo>,
-    /// What the operation answers, for example a signed certificate (PEM).
-    #[prost(map = "string, string", tag = "20")]
-    pub result: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// The environment and node sets computed for the hooks.
-    #[prost(map = "string, string", tag = "21")]
-    pub env: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(string, repeated, tag = "22")]
-    pub pre_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "23")]
-    pub post_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "24")]
-    pub operation: ::core::option::Option<Operation>,
-    /// It was ended by force.
-    #[prost(bool, tag = "25")]
-    pub killed: bool,
-    /// What it does is in the configuration, whatever became of it after.
-    #[prost(bool, tag = "26")]
-    pub committed: bool,
-    #[prost(message, optional, tag = "27")]
-    pub blocked: ::core::option::Option<BlockedCall>,
-    #[prost(message, repeated, tag = "28")]
-    pub depends: ::prost::alloc::vec::Vec<Dependency>,
-    #[prost(sint32, tag = "29")]
-    pub priority: i32,
-    /// The job whose script asked for it; 0 for none.
-    #[prost(uint64, tag = "30")]
-    pub parent_job: u64,
-    /// It left the list of jobs.
-    #[prost(bool, tag = "31")]
-    pub archived: bool,
-    /// Jobs that came to be with its commit, in order.
-    #[prost(uint64, repeated, tag = "32")]
-    pub child_jobs: ::prost::alloc::vec::Vec<u64>,
-    /// The operation in words, for example "start of web1".
-    #[prost(string, tag = "33")]
-    pub title: ::prost::alloc::string::String,
-    /// What a running job is doing, in words.
-    #[prost(string, tag = "34")]
-    pub doing: ::prost::alloc::string::String,
-    /// How far the scripts are that run at the moment.
-    #[prost(message, optional, tag = "35")]
-    pub hooks: ::core::option::Option<HooksGoing>,
-    /// What was asked for beyond the title, in words, for example "memory 512M, vcpus 2".
-    #[prost(string, tag = "36")]
-    pub parameters: ::prost::alloc::string::String,
-    /// The progress of the current step, if it reports any.
-    #[prost(message, optional, tag = "37")]
-    pub progress: ::core::option::Option<StepProgress>,
-    /// Set once a pre hook has deferred the job. While it waits, its status is WAITING and its phase "deferred".
-    #[prost(message, optional, tag = "38")]
-    pub deferral: ::core::option::Option<Deferral>,
-    /// Unset in jobs from before 0.3.0.
-    #[prost(message, optional, tag = "39")]
-    pub caller: ::core::option::Option<Caller>,
-    /// Empty for a job that concerns no instance.
-    #[prost(string, tag = "40")]
-    pub project: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Deferral {
-    /// The deferring scripts, their nodes, and the first line that each wrote.
-    #[prost(string, tag = "1")]
-    pub reason: ::prost::alloc::string::String,
-    /// Milliseconds since 1970: the first deferral, the next run of the hooks, and the time at which the job fails.
-    #[prost(uint64, tag = "2")]
-    pub since_ms: u64,
-    #[prost(uint64, tag = "3")]
-    pub retry_ms: u64,
-    #[prost(uint64, tag = "4")]
-    pub deadline_ms: u64,
-    /// The users who asked for a retry.
-    #[prost(string, repeated, tag = "5")]
-    pub retried_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct HooksGoing {
-    #[prost(enumeration = "HookPhase", tag = "1")]
-    pub phase: i32,
-    #[prost(message, repeated, tag = "2")]
-    pub nodes: ::prost::alloc::vec::Vec<NodeGoing>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct NodeGoing {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// In the order in which they run; each ends before the next one begins.
-    #[prost(string, repeated, tag = "2")]
-    pub scripts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Without their output.
-    #[prost(message, repeated, tag = "3")]
-    pub ended: ::prost::alloc::vec::Vec<ScriptResult>,
-    /// The node has ended, or is not waited for any more.
-    #[prost(bool, tag = "4")]
-    pub over: bool,
-    /// For how long the present script has been running.
-    #[prost(uint64, tag = "5")]
-    pub running_ms: u64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct JobEvent {
-    #[prost(oneof = "job_event::Event", tags = "1, 2, 3, 4, 5")]
-    pub event: ::core::option::Option<job_event::Event>,
-}
-/// Nested message and enum types in `JobEvent`.
-pub mod job_event {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Event {
-        #[prost(message, tag = "1")]
-        Log(super::LogLine),
-        /// A phase of hooks ended.
-        #[prost(message, tag = "2")]
-        Hooks(super::HooksSummary),
-        #[prost(enumeration = "super::JobStatus", tag = "3")]
-        Status(i32),
-        #[prost(message, tag = "4")]
-        Progress(super::StepProgress),
-        /// The job ended: the last event.
-        #[prost(message, tag = "5")]
-        Done(super::Job),
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HooksSummary {
-    #[prost(enumeration = "HookPhase", tag = "1")]
-    pub phase: i32,
-    #[prost(uint32, tag = "2")]
-    pub nodes: u32,
-    #[prost(uint32, tag = "3")]
-    pub scripts: u32,
-    #[prost(uint64, tag = "4")]
-    pub duration_ms: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StepProgress {
-    /// Step in words.
-    #[prost(string, tag = "1")]
-    pub step: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    #[prost(uint32, optional, tag = "3")]
-    pub percent: ::core::option::Option<u32>,
-    /// Set while the step copies something.
-    #[prost(message, optional, tag = "4")]
-    pub copy: ::core::option::Option<CopyProgress>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListJobFiltersRequest {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteJobFilterRequest {
-    #[prost(string, tag = "1")]
-    pub uuid: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct JobFilterList {
-    #[prost(message, repeated, tag = "1")]
-    pub filters: ::prost::alloc::vec::Vec<JobFilter>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct JobFilter {
-    /// Chosen by the client.
-    #[prost(string, tag = "1")]
-    pub uuid: ::prost::alloc::string::String,
-    #[prost(uint32, tag = "2")]
-    pub priority: u32,
-    /// A JSON list, as in docs/job-filters.md.
-    #[prost(string, tag = "3")]
-    pub predicates: ::prost::alloc::string::String,
-    /// ACCEPT, PAUSE, REJECT, CONTINUE, or for example RATE_LIMIT 2.
-    #[prost(string, tag = "4")]
-    pub action: ::prost::alloc::string::String,
-    #[prost(string, tag = "5")]
-    pub reason: ::prost::alloc::string::String,
-    /// The master sets the remaining fields.
-    #[prost(uint64, tag = "6")]
-    pub watermark: u64,
-    #[prost(string, tag = "7")]
-    pub user: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "8")]
-    pub created_ms: u64,
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum JobStatus {
-    Unspecified = 0,
-    Queued = 1,
-    Waiting = 2,
-    Running = 3,
-    Canceling = 4,
-    Canceled = 5,
-    Success = 6,
-    Error = 7,
-}
-impl JobStatus {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "JOB_STATUS_UNSPECIFIED",
-            Self::Queued => "JOB_STATUS_QUEUED",
-            Self::Waiting => "JOB_STATUS_WAITING",
-            Self::Running => "JOB_STATUS_RUNNING",
-            Self::Canceling => "JOB_STATUS_CANCELING",
-            Self::Canceled => "JOB_STATUS_CANCELED",
-            Self::Success => "JOB_STATUS_SUCCESS",
-            Self::Error => "JOB_STATUS_ERROR",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "JOB_STATUS_UNSPECIFIED" => Some(Self::Unspecified),
-            "JOB_STATUS_QUEUED" => Some(Self::Queued),
-            "JOB_STATUS_WAITING" => Some(Self::Waiting),
-            "JOB_STATUS_RUNNING" => Some(Self::Running),
-            "JOB_STATUS_CANCELING" => Some(Self::Canceling),
-            "JOB_STATUS_CANCELED" => Some(Self::Canceled),
-            "JOB_STATUS_SUCCESS" => Some(Self::Success),
-            "JOB_STATUS_ERROR" => Some(Self::Error),
-            _ => None,
-        }
-    }
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum ErrorKind {
-    Unspecified = 0,
-    /// Checks said no.
-    Refused = 1,
-    /// A pre script said no.
-    Denied = 2,
-    /// A step failed and what was done is undone.
-    Failed = 3,
-    /// Interrupted before the commit; undone.
-    Interrupted = 4,
-}
-impl ErrorKind {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "ERROR_KIND_UNSPECIFIED",
-            Self::Refused => "ERROR_KIND_REFUSED",
-            Self::Denied => "ERROR_KIND_DENIED",
-            Self::Failed => "ERROR_KIND_FAILED",
-            Self::Interrupted => "ERROR_KIND_INTERRUPTED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "ERROR_KIND_UNSPECIFIED" => Some(Self::Unspecified),
-            "ERROR_KIND_REFUSED" => Some(Self::Refused),
-            "ERROR_KIND_DENIED" => Some(Self::Denied),
-            "ERROR_KIND_FAILED" => Some(Self::Failed),
-            "ERROR_KIND_INTERRUPTED" => Some(Self::Interrupted),
-            _ => None,
-        }
-    }
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum LogLevel {
-    Unspecified = 0,
-    Debug = 1,
-    Info = 2,
-    Warning = 3,
-    Error = 4,
-}
-impl LogLevel {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "LOG_LEVEL_UNSPECIFIED",
-            Self::Debug => "LOG_LEVEL_DEBUG",
-            Self::Info => "LOG_LEVEL_INFO",
-            Self::Warning => "LOG_LEVEL_WARNING",
-            Self::Error => "LOG_LEVEL_ERROR",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "LOG_LEVEL_UNSPECIFIED" => Some(Self::Unspecified),
-            "LOG_LEVEL_DEBUG" => Some(Self::Debug),
-            "LOG_LEVEL_INFO" => Some(Self::Info),
-            "LOG_LEVEL_WARNING" => Some(Self::Warning),
-            "LOG_LEVEL_ERROR" => Some(Self::Error),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod job_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    #[derive(Debug, Clone)]
-    pub struct JobServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl JobServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> JobServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> JobServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            JobServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        pub async fn get_job(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::Job>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobService/GetJob",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.JobService", "GetJob"));
-            self.inner.unary(req, path, codec).await
-        }
-        pub async fn list_jobs(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListJobsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListJobsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobService/ListJobs",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.JobService", "ListJobs"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// What happened so far, then what happens, to the job's end; the last event holds the whole job.
-        pub async fn follow_job(
-            &mut self,
-            request: impl tonic::IntoRequest<super::FollowJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::JobEvent>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobService/FollowJob",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.JobService", "FollowJob"));
-            self.inner.server_streaming(req, path, codec).await
-        }
-        /// At once for a queued or waiting job; a running one stops at its next safe point and undoes.
-        pub async fn cancel_job(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CancelJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CancelJobResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobService/CancelJob",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.JobService", "CancelJob"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Runs the pre hooks of a deferred job again now.
-        pub async fn retry_job(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RetryJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RetryJobResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobService/RetryJob",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.JobService", "RetryJob"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Jobs that are over leave the list; GetJob still finds them.
-        pub async fn archive_jobs(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ArchiveJobsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ArchiveJobsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobService/ArchiveJobs",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.JobService", "ArchiveJobs"));
-            self.inner.unary(req, path, codec).await
-        }
-        pub async fn get_queue(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetQueueRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobService/GetQueue",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.JobService", "GetQueue"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Drains the queue (no job is taken) or pauses it (no job starts), or ends that.
-        pub async fn set_queue(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SetQueueRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobService/SetQueue",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.JobService", "SetQueue"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod job_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with JobServiceServer.
-    pub trait JobService: std::marker::Send + std::marker::Sync + 'static {
-        fn get_job(
-            &self,
-            request: tonic::Request<super::GetJobRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::Job>, tonic::Status>> + std::marker::Send;
-        fn list_jobs(
-            &self,
-            request: tonic::Request<super::ListJobsRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::ListJobsResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-        /// Server streaming response type for the FollowJob method.
-        type FollowJobStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::JobEvent, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// What happened so far, then what happens, to the job's end; the last event holds the whole job.
-        fn follow_job(
-            &self,
-            request: tonic::Request<super::FollowJobRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::FollowJobStream>, tonic::Status>> + std::marker::Send;
-        /// At once for a queued or waiting job; a running one stops at its next safe point and undoes.
-        fn cancel_job(
-            &self,
-            request: tonic::Request<super::CancelJobRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::CancelJobResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-        /// Runs the pre hooks of a deferred job again now.
-        fn retry_job(
-            &self,
-            request: tonic::Request<super::RetryJobRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::RetryJobResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-        /// Jobs that are over leave the list; GetJob still finds them.
-        fn archive_jobs(
-            &self,
-            request: tonic::Request<super::ArchiveJobsRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::ArchiveJobsResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-        fn get_queue(
-            &self,
-            request: tonic::Request<super::GetQueueRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status>> + std::marker::Send;
-        /// Drains the queue (no job is taken) or pauses it (no job starts), or ends that.
-        fn set_queue(
-            &self,
-            request: tonic::Request<super::SetQueueRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status>> + std::marker::Send;
-    }
-    #[derive(Debug)]
-    pub struct JobServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> JobServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for JobServiceServer<T>
-    where
-        T: JobService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.JobService/GetJob" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetJobSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::GetJobRequest>
-                    for GetJobSvc<T> {
-                        type Response = super::Job;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetJobRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::get_job(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetJobSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.JobService/ListJobs" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListJobsSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::ListJobsRequest>
-                    for ListJobsSvc<T> {
-                        type Response = super::ListJobsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListJobsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::list_jobs(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListJobsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.JobService/FollowJob" => {
-                    #[allow(non_camel_case_types)]
-                    struct FollowJobSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::ServerStreamingService<super::FollowJobRequest>
-                    for FollowJobSvc<T> {
-                        type Response = super::JobEvent;
-                        type ResponseStream = T::FollowJobStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FollowJobRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::follow_job(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = FollowJobSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.JobService/CancelJob" => {
-                    #[allow(non_camel_case_types)]
-                    struct CancelJobSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::CancelJobRequest>
-                    for CancelJobSvc<T> {
-                        type Response = super::CancelJobResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CancelJobRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::cancel_job(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CancelJobSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.JobService/RetryJob" => {
-                    #[allow(non_camel_case_types)]
-                    struct RetryJobSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::RetryJobRequest>
-                    for RetryJobSvc<T> {
-                        type Response = super::RetryJobResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RetryJobRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::retry_job(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RetryJobSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.JobService/ArchiveJobs" => {
-                    #[allow(non_camel_case_types)]
-                    struct ArchiveJobsSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::ArchiveJobsRequest>
-                    for ArchiveJobsSvc<T> {
-                        type Response = super::ArchiveJobsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ArchiveJobsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::archive_jobs(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ArchiveJobsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.JobService/GetQueue" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetQueueSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::GetQueueRequest>
-                    for GetQueueSvc<T> {
-                        type Response = super::QueueInfo;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetQueueRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::get_queue(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetQueueSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.JobService/SetQueue" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetQueueSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::SetQueueRequest>
-                    for SetQueueSvc<T> {
-                        type Response = super::QueueInfo;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetQueueRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::set_queue(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetQueueSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for JobServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.JobService";
-    impl<T> tonic::server::NamedService for JobServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// Generated client implementations.
-pub mod job_filter_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Rules that accept, pause, reject or throttle jobs. Each call answers with all filters, in the order in which they are tried.
-    #[derive(Debug, Clone)]
-    pub struct JobFilterServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl JobFilterServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> JobFilterServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> JobFilterServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            JobFilterServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        pub async fn list_job_filters(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListJobFiltersRequest>,
-        ) -> std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobFilterService/ListJobFilters",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.JobFilterService", "ListJobFilters"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Adds a filter, or replaces the one with its UUID.
-        pub async fn put_job_filter(
-            &mut self,
-            request: impl tonic::IntoRequest<super::JobFilter>,
-        ) -> std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobFilterService/PutJobFilter",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.JobFilterService", "PutJobFilter"));
-            self.inner.unary(req, path, codec).await
-        }
-        pub async fn delete_job_filter(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DeleteJobFilterRequest>,
-        ) -> std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.JobFilterService/DeleteJobFilter",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("muster.v1.JobFilterService", "DeleteJobFilter"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod job_filter_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with JobFilterServiceServer.
-    pub trait JobFilterService: std::marker::Send + std::marker::Sync + 'static {
-        fn list_job_filters(
-            &self,
-            request: tonic::Request<super::ListJobFiltersRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>> + std::marker::Send;
-        /// Adds a filter, or replaces the one with its UUID.
-        fn put_job_filter(
-            &self,
-            request: tonic::Request<super::JobFilter>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>> + std::marker::Send;
-        fn delete_job_filter(
-            &self,
-            request: tonic::Request<super::DeleteJobFilterRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>> + std::marker::Send;
-    }
-    /// Rules that accept, pause, reject or throttle jobs. Each call answers with all filters, in the order in which they are tried.
-    #[derive(Debug)]
-    pub struct JobFilterServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> JobFilterServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for JobFilterServiceServer<T>
-    where
-        T: JobFilterService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.JobFilterService/ListJobFilters" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListJobFiltersSvc<T: JobFilterService>(pub Arc<T>);
-                    impl<
-                        T: JobFilterService,
-                    > tonic::server::UnaryService<super::ListJobFiltersRequest>
-                    for ListJobFiltersSvc<T> {
-                        type Response = super::JobFilterList;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListJobFiltersRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobFilterService>::list_job_filters(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListJobFiltersSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.JobFilterService/PutJobFilter" => {
-                    #[allow(non_camel_case_types)]
-                    struct PutJobFilterSvc<T: JobFilterService>(pub Arc<T>);
-                    impl<
-                        T: JobFilterService,
-                    > tonic::server::UnaryService<super::JobFilter>
-                    for PutJobFilterSvc<T> {
-                        type Response = super::JobFilterList;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::JobFilter>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobFilterService>::put_job_filter(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PutJobFilterSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.JobFilterService/DeleteJobFilter" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteJobFilterSvc<T: JobFilterService>(pub Arc<T>);
-                    impl<
-                        T: JobFilterService,
-                    > tonic::server::UnaryService<super::DeleteJobFilterRequest>
-                    for DeleteJobFilterSvc<T> {
-                        type Response = super::JobFilterList;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteJobFilterRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobFilterService>::delete_job_filter(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteJobFilterSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for JobFilterServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.JobFilterService";
-    impl<T> tonic::server::NamedService for JobFilterServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupMessage {
-    /// The member that it is for: a uuid. A daemon that lost its disk comes back as another one.
-    #[prost(string, tag = "1")]
-    pub to: ::prost::alloc::string::String,
-    #[prost(bytes = "vec", tag = "2")]
-    pub body: ::prost::alloc::vec::Vec<u8>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CopyPart {
-    #[prost(oneof = "copy_part::Part", tags = "1, 2")]
-    pub part: ::core::option::Option<copy_part::Part>,
-}
-/// Nested message and enum types in `CopyPart`.
-pub mod copy_part {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Part {
-        /// The first part.
-        #[prost(message, tag = "1")]
-        Message(super::GroupMessage),
-        /// The file, in order.
-        #[prost(bytes, tag = "2")]
-        Data(::prost::alloc::vec::Vec<u8>),
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InviteRequest {
-    #[prost(string, tag = "1")]
-    pub cluster_uuid: ::prost::alloc::string::String,
-    /// The daemon that is meant.
-    #[prost(string, tag = "2")]
-    pub member: ::prost::alloc::string::String,
-    /// SHA-256 of the public keys of those that it is to listen to.
-    #[prost(string, repeated, tag = "3")]
-    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InviteResponse {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DismissRequest {
-    #[prost(string, tag = "1")]
-    pub member: ::prost::alloc::string::String,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DismissResponse {}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TakeOverRequest {
-    /// If the candidates can't elect a master, and none that answers has newer changes, the daemon becomes the master alone. Without
-    /// this nothing changes.
-    #[prost(bool, tag = "1")]
-    pub no_voting: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TakeOverResponse {
-    /// The node on this host.
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// The nodes whose daemons do not answer, if they are too many for an election; empty otherwise.
-    #[prost(string, repeated, tag = "2")]
-    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The node that has the newest configuration, if the candidates can't elect a master and this one lacks something.
-    #[prost(string, tag = "3")]
-    pub newer: ::prost::alloc::string::String,
-    /// The nodes whose daemons run an older release and do not vote for this one, if it can't be elected without them.
-    #[prost(string, repeated, tag = "4")]
-    pub outdated: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// Generated client implementations.
-pub mod master_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// The method names HandOver and TakeBack, of release 5759b74, must not be used again.
-    #[derive(Debug, Clone)]
-    pub struct MasterServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl MasterServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> MasterServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> MasterServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            MasterServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// A message of the protocol by which they agree.
-        pub async fn exchange(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GroupMessage>,
-        ) -> std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.MasterService/Exchange",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.MasterService", "Exchange"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// A whole copy of the configuration, for one that lacks more than the others' logs have.
-        pub async fn take_copy(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::CopyPart>,
-        ) -> std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.MasterService/TakeCopy",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.MasterService", "TakeCopy"));
-            self.inner.client_streaming(req, path, codec).await
-        }
-        /// A daemon that waits is to become one of them.
-        pub async fn invite(
-            &mut self,
-            request: impl tonic::IntoRequest<super::InviteRequest>,
-        ) -> std::result::Result<tonic::Response<super::InviteResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.MasterService/Invite",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.MasterService", "Invite"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// A daemon is none of them any more: it forgets its copy, and waits.
-        pub async fn dismiss(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DismissRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DismissResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.MasterService/Dismiss",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.MasterService", "Dismiss"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// For people on the daemon's own host: whether the candidates can elect a master, and how this one continues if they can't.
-        pub async fn take_over(
-            &mut self,
-            request: impl tonic::IntoRequest<super::TakeOverRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::TakeOverResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.MasterService/TakeOver",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.MasterService", "TakeOver"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod master_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with MasterServiceServer.
-    pub trait MasterService: std::marker::Send + std::marker::Sync + 'static {
-        /// A message of the protocol by which they agree.
-        fn exchange(
-            &self,
-            request: tonic::Request<super::GroupMessage>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status>> + std::marker::Send;
-        /// A whole copy of the configuration, for one that lacks more than the others' logs have.
-        fn take_copy(
-            &self,
-            request: tonic::Request<tonic::Streaming<super::CopyPart>>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status>> + std::marker::Send;
-        /// A daemon that waits is to become one of them.
-        fn invite(
-            &self,
-            request: tonic::Request<super::InviteRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::InviteResponse>, tonic::Status>> + std::marker::Send;
-        /// A daemon is none of them any more: it forgets its copy, and waits.
-        fn dismiss(
-            &self,
-            request: tonic::Request<super::DismissRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::DismissResponse>, tonic::Status>> + std::marker::Send;
-        /// For people on the daemon's own host: whether the candidates can elect a master, and how this one continues if they can't.
-        fn take_over(
-            &self,
-            request: tonic::Request<super::TakeOverRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::TakeOverResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-    }
-    /// The method names HandOver and TakeBack, of release 5759b74, must not be used again.
-    #[derive(Debug)]
-    pub struct MasterServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> MasterServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for MasterServiceServer<T>
-    where
-        T: MasterService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.MasterService/Exchange" => {
-                    #[allow(non_camel_case_types)]
-                    struct ExchangeSvc<T: MasterService>(pub Arc<T>);
-                    impl<
-                        T: MasterService,
-                    > tonic::server::UnaryService<super::GroupMessage>
-                    for ExchangeSvc<T> {
-                        type Response = super::GroupMessage;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GroupMessage>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MasterService>::exchange(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ExchangeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.MasterService/TakeCopy" => {
-                    #[allow(non_camel_case_types)]
-                    struct TakeCopySvc<T: MasterService>(pub Arc<T>);
-                    impl<
-                        T: MasterService,
-                    > tonic::server::ClientStreamingService<super::CopyPart>
-                    for TakeCopySvc<T> {
-                        type Response = super::GroupMessage;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<tonic::Streaming<super::CopyPart>>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MasterService>::take_copy(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = TakeCopySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.client_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.MasterService/Invite" => {
-                    #[allow(non_camel_case_types)]
-                    struct InviteSvc<T: MasterService>(pub Arc<T>);
-                    impl<
-                        T: MasterService,
-                    > tonic::server::UnaryService<super::InviteRequest>
-                    for InviteSvc<T> {
-                        type Response = super::InviteResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::InviteRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MasterService>::invite(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = InviteSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.MasterService/Dismiss" => {
-                    #[allow(non_camel_case_types)]
-                    struct DismissSvc<T: MasterService>(pub Arc<T>);
-                    impl<
-                        T: MasterService,
-                    > tonic::server::UnaryService<super::DismissRequest>
-                    for DismissSvc<T> {
-                        type Response = super::DismissResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DismissRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MasterService>::dismiss(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DismissSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.MasterService/TakeOver" => {
-                    #[allow(non_camel_case_types)]
-                    struct TakeOverSvc<T: MasterService>(pub Arc<T>);
-                    impl<
-                        T: MasterService,
-                    > tonic::server::UnaryService<super::TakeOverRequest>
-                    for TakeOverSvc<T> {
-                        type Response = super::TakeOverResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::TakeOverRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MasterService>::take_over(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = TakeOverSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for MasterServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.MasterService";
-    impl<T> tonic::server::NamedService for MasterServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -16068,6 +10537,11 @@ pub struct Guest {
     /// A UUID; set with the hypervisor parameter vmgenid.
     #[prost(string, optional, tag = "33")]
     pub vm_generation_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// The UUIDs of the uploaded images that cdrom_image_path and cdrom2_image_path name.
+    #[prost(string, optional, tag = "34")]
+    pub cdrom_image: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "35")]
+    pub cdrom2_image: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The numbers that a guest's devices keep while it runs.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -18694,6 +13168,2418 @@ pub mod node_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Memory and disk space in MiB, and vCPUs.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Amounts {
+    #[prost(uint64, tag = "1")]
+    pub memory_mib: u64,
+    #[prost(uint64, tag = "2")]
+    pub disk_mib: u64,
+    #[prost(uint64, tag = "3")]
+    pub vcpus: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlanBalanceRequest {
+    /// Mends broken rules, and leaves the imbalance alone.
+    #[prost(bool, tag = "1")]
+    pub only_violations: bool,
+    /// The limit on disk space and memory sent.
+    #[prost(uint64, optional, tag = "2")]
+    pub max_copied_mib: ::core::option::Option<u64>,
+    #[prost(uint32, optional, tag = "3")]
+    pub max_steps: ::core::option::Option<u32>,
+    #[prost(string, optional, tag = "4")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    /// The same state and seed give the same plan.
+    #[prost(uint64, tag = "5")]
+    pub seed: u64,
+    /// Asks for end_state.
+    #[prost(bool, tag = "6")]
+    pub with_end_state: bool,
+    /// Also evens out the measured CPU load.
+    #[prost(bool, tag = "7")]
+    pub weigh_load: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BalancePlan {
+    #[prost(message, repeated, tag = "1")]
+    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
+    /// The score of `hbal --ignore-dynu`, summed over the groups; lower is better.
+    #[prost(double, tag = "2")]
+    pub score_before: f64,
+    #[prost(double, tag = "3")]
+    pub score_after: f64,
+    #[prost(uint64, tag = "4")]
+    pub violations_before: u64,
+    #[prost(uint64, tag = "5")]
+    pub violations_after: u64,
+    /// The first 100 of the violations that remain.
+    #[prost(string, repeated, tag = "6")]
+    pub remaining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The cluster after the last step, in the text format.
+    #[prost(string, tag = "7")]
+    pub end_state: ::prost::alloc::string::String,
+    /// Why instance-place.d could not be asked, or keeps instances on their nodes, and which measurements are missing.
+    #[prost(string, repeated, tag = "8")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Set if the master has applied weigh_load. The scores then include the load.
+    #[prost(message, optional, tag = "9")]
+    pub peak_load: ::core::option::Option<PeakLoad>,
+}
+/// The CPU demand on the busiest node, as a share of its CPUs. It can exceed 1000.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PeakLoad {
+    #[prost(uint32, tag = "1")]
+    pub before_permille: u32,
+    #[prost(uint32, tag = "2")]
+    pub after_permille: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BalanceStep {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The primary node changes in a migration, and stays when the secondary is replaced.
+    #[prost(string, tag = "2")]
+    pub from_primary: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub from_secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub primary: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "5")]
+    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "6")]
+    pub copied_mib: u64,
+    /// The steps of one batch may run at the same time. Batches run in order, from 0.
+    #[prost(uint32, tag = "7")]
+    pub batch: u32,
+}
+/// Unset fields come from the policy's standard instance, and else from the cluster's defaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetCapacityRequest {
+    /// Default: the most common one.
+    #[prost(string, optional, tag = "1")]
+    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(map = "string, string", tag = "2")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(uint64, optional, tag = "3")]
+    pub disk_mib: ::core::option::Option<u64>,
+    #[prost(string, repeated, tag = "4")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Capacity {
+    #[prost(string, tag = "1")]
+    pub disk_template: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub size: ::core::option::Option<Amounts>,
+    /// The number of such instances that fit, in all and by group.
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
+    #[prost(map = "string, uint64", tag = "4")]
+    pub groups: ::std::collections::HashMap<::prost::alloc::string::String, u64>,
+    /// The count was cut off, and more may fit.
+    #[prost(bool, tag = "5")]
+    pub is_lower_bound: bool,
+    /// The causes that rule out nodes for one more, most frequent first.
+    #[prost(message, repeated, tag = "6")]
+    pub limits: ::prost::alloc::vec::Vec<CapacityLimit>,
+    /// The refusal of one more.
+    #[prost(string, tag = "7")]
+    pub explanation: ::prost::alloc::string::String,
+    /// Why instance-place.d could not be asked.
+    #[prost(string, repeated, tag = "8")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CapacityLimit {
+    /// For example memory, disk space, vCPUs or memory for N+1.
+    #[prost(string, tag = "1")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub nodes: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportStateRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportStateResponse {
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+}
+/// Generated client implementations.
+pub mod placement_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
+    #[derive(Debug, Clone)]
+    pub struct PlacementServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl PlacementServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> PlacementServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> PlacementServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            PlacementServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
+        pub async fn plan_balance(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PlanBalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/PlanBalance",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "PlanBalance"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn get_capacity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetCapacityRequest>,
+        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/GetCapacity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "GetCapacity"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Writes the cluster in the text format of Ganeti's htools.
+        pub async fn export_state(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportStateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportStateResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/ExportState",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "ExportState"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod placement_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
+    pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
+        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
+        fn plan_balance(
+            &self,
+            request: tonic::Request<super::PlanBalanceRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status>> + std::marker::Send;
+        fn get_capacity(
+            &self,
+            request: tonic::Request<super::GetCapacityRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::Capacity>, tonic::Status>> + std::marker::Send;
+        /// Writes the cluster in the text format of Ganeti's htools.
+        fn export_state(
+            &self,
+            request: tonic::Request<super::ExportStateRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ExportStateResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
+    #[derive(Debug)]
+    pub struct PlacementServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> PlacementServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for PlacementServiceServer<T>
+    where
+        T: PlacementService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.PlacementService/PlanBalance" => {
+                    #[allow(non_camel_case_types)]
+                    struct PlanBalanceSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::PlanBalanceRequest>
+                    for PlanBalanceSvc<T> {
+                        type Response = super::BalancePlan;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PlanBalanceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::plan_balance(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PlanBalanceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.PlacementService/GetCapacity" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetCapacitySvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::GetCapacityRequest>
+                    for GetCapacitySvc<T> {
+                        type Response = super::Capacity;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCapacityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::get_capacity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetCapacitySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.PlacementService/ExportState" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportStateSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::ExportStateRequest>
+                    for ExportStateSvc<T> {
+                        type Response = super::ExportStateResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportStateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::export_state(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportStateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for PlacementServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.PlacementService";
+    impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SubmitRequest {
+    #[prost(message, optional, tag = "1")]
+    pub operation: ::core::option::Option<Operation>,
+    /// Why, at most 1 KiB; scripts see it as GANETI_JOB_REASON.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// Locks, checks and pre scripts run; nothing is changed.
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
+    /// Drawn by the client: if its user repeats the submission, the answer is the first job's id. The same ID with
+    /// another operation, dry_run or dependencies is refused with ALREADY_EXISTS.
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Jobs that must be over before this one starts; at most 100.
+    #[prost(message, repeated, tag = "5")]
+    pub depends: ::prost::alloc::vec::Vec<Dependency>,
+    /// -20 (first) to 19 (last) among the jobs that wait, also for locks.
+    #[prost(sint32, tag = "6")]
+    pub priority: i32,
+    /// The job whose script asks (GANETI_JOB_ID); 0 for none.
+    #[prost(uint64, tag = "7")]
+    pub parent_job: u64,
+    /// The caller will wait for the job's end: refused where that job would wait for the one whose script asks.
+    #[prost(bool, tag = "8")]
+    pub will_wait: bool,
+    /// Limits the disk copies of this job and of its children, in MiB/s. The cluster's limit applies if it is lower, or with 0.
+    #[prost(uint32, tag = "9")]
+    pub copy_bandwidth: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Dependency {
+    #[prost(uint64, tag = "1")]
+    pub job: u64,
+    /// success, error or canceled; empty for success.
+    #[prost(enumeration = "JobEnding", repeated, tag = "2")]
+    pub endings: ::prost::alloc::vec::Vec<i32>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubmitResponse {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Operation {
+    #[prost(
+        oneof = "operation::Operation",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110"
+    )]
+    pub operation: ::core::option::Option<operation::Operation>,
+}
+/// Nested message and enum types in `Operation`.
+pub mod operation {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Operation {
+        #[prost(message, tag = "1")]
+        ClusterInit(super::ClusterInit),
+        #[prost(message, tag = "2")]
+        MasterFailover(super::MasterFailover),
+        #[prost(message, tag = "3")]
+        NodeAdd(super::NodeAdd),
+        #[prost(message, tag = "4")]
+        NodeRemove(super::NodeRemove),
+        #[prost(message, tag = "5")]
+        InstanceAdd(super::InstanceAdd),
+        #[prost(message, tag = "6")]
+        BackupExport(super::BackupExport),
+        #[prost(message, tag = "7")]
+        InstanceStart(super::InstanceStart),
+        #[prost(message, tag = "8")]
+        InstanceShutdown(super::InstanceShutdown),
+        #[prost(message, tag = "9")]
+        InstanceModify(super::InstanceModify),
+        #[prost(message, tag = "10")]
+        InstanceFailover(super::InstanceFailover),
+        #[prost(message, tag = "11")]
+        InstanceRemove(super::InstanceRemove),
+        #[prost(message, tag = "12")]
+        MirrorAdd(super::MirrorAdd),
+        #[prost(message, tag = "13")]
+        MirrorRemove(super::MirrorRemove),
+        #[prost(message, tag = "14")]
+        DisksReplace(super::DisksReplace),
+        #[prost(message, tag = "15")]
+        ClusterModify(super::ClusterModify),
+        #[prost(message, tag = "16")]
+        ClusterDestroy(super::ClusterDestroy),
+        #[prost(message, tag = "17")]
+        NodeModify(super::NodeModify),
+        #[prost(message, tag = "18")]
+        CertificatesRenew(super::CertificatesRenew),
+        #[prost(message, tag = "19")]
+        ClientCertificateSign(super::ClientCertificateSign),
+        #[prost(message, tag = "20")]
+        ClientCertificateRevoke(super::ClientCertificateRevoke),
+        #[prost(message, tag = "21")]
+        JobRepair(super::JobRepair),
+        #[prost(message, tag = "22")]
+        InstanceReboot(super::InstanceReboot),
+        #[prost(message, tag = "23")]
+        InstanceReinstall(super::InstanceReinstall),
+        #[prost(message, tag = "24")]
+        InstanceRename(super::InstanceRename),
+        #[prost(message, tag = "25")]
+        DiskGrow(super::DiskGrow),
+        #[prost(message, tag = "26")]
+        InstanceMigrate(super::InstanceMigrate),
+        #[prost(message, tag = "27")]
+        MirrorsSettle(super::MirrorsSettle),
+        #[prost(message, tag = "28")]
+        MirrorsSync(super::MirrorsSync),
+        #[prost(message, tag = "40")]
+        GroupAdd(super::GroupAdd),
+        #[prost(message, tag = "41")]
+        GroupModify(super::GroupModify),
+        #[prost(message, tag = "42")]
+        GroupRemove(super::GroupRemove),
+        #[prost(message, tag = "43")]
+        GroupRename(super::GroupRename),
+        #[prost(message, tag = "44")]
+        GroupAssignNodes(super::GroupAssignNodes),
+        #[prost(message, tag = "45")]
+        NetworkAdd(super::NetworkAdd),
+        #[prost(message, tag = "46")]
+        NetworkRemove(super::NetworkRemove),
+        #[prost(message, tag = "47")]
+        NetworkModify(super::NetworkModify),
+        #[prost(message, tag = "48")]
+        NetworkConnect(super::NetworkConnect),
+        #[prost(message, tag = "49")]
+        NetworkDisconnect(super::NetworkDisconnect),
+        #[prost(message, tag = "50")]
+        TagsSet(super::TagsSet),
+        #[prost(message, tag = "51")]
+        TagsDel(super::TagsDel),
+        #[prost(message, tag = "89")]
+        InstanceMultiAlloc(super::InstanceMultiAlloc),
+        #[prost(message, tag = "60")]
+        NodeMigrate(super::NodeMigrate),
+        #[prost(message, tag = "61")]
+        NodeEvacuate(super::NodeEvacuate),
+        #[prost(message, tag = "62")]
+        InstanceMove(super::InstanceMove),
+        #[prost(message, tag = "63")]
+        DisksRecreate(super::DisksRecreate),
+        #[prost(message, tag = "64")]
+        ClusterRename(super::ClusterRename),
+        #[prost(message, tag = "65")]
+        ClusterVerify(super::ClusterVerify),
+        #[prost(message, tag = "66")]
+        BackupRemove(super::BackupRemove),
+        #[prost(message, tag = "67")]
+        NetworkRename(super::NetworkRename),
+        #[prost(message, tag = "68")]
+        OsModify(super::OsModify),
+        #[prost(message, tag = "69")]
+        OsAdd(super::OsAdd),
+        #[prost(message, tag = "70")]
+        OsRemove(super::OsRemove),
+        #[prost(message, tag = "71")]
+        NodeRecover(super::NodeRecover),
+        #[prost(message, tag = "72")]
+        NodeFence(super::NodeFence),
+        #[prost(message, tag = "73")]
+        NodeRejoin(super::NodeRejoin),
+        #[prost(message, tag = "74")]
+        NodeMaintenance(super::NodeMaintenance),
+        #[prost(message, tag = "75")]
+        NodeRoll(super::NodeRoll),
+        #[prost(message, tag = "76")]
+        ClusterRoll(super::ClusterRoll),
+        #[prost(message, tag = "77")]
+        StorageAdd(super::StorageAdd),
+        #[prost(message, tag = "78")]
+        StorageModify(super::StorageModify),
+        #[prost(message, tag = "79")]
+        StorageRemove(super::StorageRemove),
+        #[prost(message, tag = "80")]
+        DisksActivate(super::DisksActivate),
+        #[prost(message, tag = "81")]
+        DisksDeactivate(super::DisksDeactivate),
+        #[prost(message, tag = "82")]
+        SnapshotCreate(super::SnapshotCreate),
+        #[prost(message, tag = "83")]
+        SnapshotRollback(super::SnapshotRollback),
+        #[prost(message, tag = "84")]
+        SnapshotRemove(super::SnapshotRemove),
+        #[prost(message, tag = "85")]
+        BackupVerify(super::BackupVerify),
+        #[prost(message, tag = "86")]
+        ScheduleAdd(super::ScheduleAdd),
+        #[prost(message, tag = "87")]
+        ScheduleModify(super::ScheduleModify),
+        #[prost(message, tag = "88")]
+        ScheduleRemove(super::ScheduleRemove),
+        #[prost(message, tag = "91")]
+        GanetiClusterImport(super::GanetiClusterImport),
+        #[prost(message, tag = "92")]
+        GanetiInstanceImport(super::GanetiInstanceImport),
+        #[prost(message, tag = "93")]
+        GanetiGiveBack(super::GanetiGiveBack),
+        #[prost(message, tag = "94")]
+        GanetiFinish(super::GanetiFinish),
+        #[prost(message, tag = "95")]
+        ClusterReconcile(super::ClusterReconcile),
+        #[prost(message, tag = "96")]
+        ClusterBalance(super::ClusterBalance),
+        #[prost(message, tag = "97")]
+        NodeFailover(super::NodeFailover),
+        #[prost(message, tag = "98")]
+        InstanceRebuild(super::InstanceRebuild),
+        #[prost(message, tag = "100")]
+        ProjectAdd(super::ProjectAdd),
+        #[prost(message, tag = "101")]
+        ProjectModify(super::ProjectModify),
+        #[prost(message, tag = "102")]
+        ProjectRemove(super::ProjectRemove),
+        #[prost(message, tag = "103")]
+        GrantAdd(super::GrantAdd),
+        #[prost(message, tag = "104")]
+        GrantRemove(super::GrantRemove),
+        #[prost(message, tag = "105")]
+        UserAdd(super::UserAdd),
+        #[prost(message, tag = "106")]
+        UserModify(super::UserModify),
+        #[prost(message, tag = "107")]
+        UserRemove(super::UserRemove),
+        #[prost(message, tag = "108")]
+        TokenAdd(super::TokenAdd),
+        #[prost(message, tag = "109")]
+        TokenRemove(super::TokenRemove),
+        #[prost(message, tag = "110")]
+        OidcSet(super::OidcSet),
+    }
+}
+/// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeviceSettings {
+    #[prost(map = "string, string", tag = "1")]
+    pub values: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeviceChange {
+    /// add, modify or remove.
+    #[prost(string, tag = "1")]
+    pub action: ::prost::alloc::string::String,
+    /// An index, a name or a UUID; -1 or empty for the last device, or to add at the end.
+    #[prost(string, tag = "2")]
+    pub device: ::prost::alloc::string::String,
+    #[prost(map = "string, string", tag = "3")]
+    pub values: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// A change of the cluster's defaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DefaultsChange {
+    #[prost(map = "string, string", tag = "1")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "2")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "3")]
+    pub nic_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "4")]
+    pub disk_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// By the option of gnt-cluster modify, without its hyphens in front: for example ipolicy-bounds-specs.
+    #[prost(map = "string, string", tag = "5")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Replaces the SSH keys that every cloud-init seed gets.
+    #[prost(message, optional, tag = "6")]
+    pub ssh_keys: ::core::option::Option<TextList>,
+    /// The limit of each disk copy and resync, in MiB/s; 0 for none.
+    #[prost(uint32, optional, tag = "7")]
+    pub copy_bandwidth: ::core::option::Option<u32>,
+}
+/// A list that replaces another one. Unset leaves that unchanged.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TextList {
+    #[prost(string, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A change of an instance's cloud-init seed. What is unset stays.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CloudInitChange {
+    /// Default for a new instance: true if its OS is an uploaded image, or if it or the cluster has SSH keys, or it has user data.
+    #[prost(bool, optional, tag = "1")]
+    pub enabled: ::core::option::Option<bool>,
+    /// At most 32 public keys in OpenSSH's format.
+    #[prost(message, optional, tag = "2")]
+    pub ssh_keys: ::core::option::Option<TextList>,
+    /// At most 64 KiB; empty for none. Jobs show <redacted> instead.
+    #[prost(string, optional, tag = "3")]
+    pub user_data: ::core::option::Option<::prost::alloc::string::String>,
+    /// Accepts user data that cloud-init would ignore, for another program that reads the seed.
+    #[prost(bool, tag = "4")]
+    pub any_user_data: bool,
+}
+/// Options for choosing and checking nodes; see docs/placement.md.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlacementOptions {
+    /// hail for the built-in allocator, or the name of a program in the master's allocator_dir. Nodes that an operation needs and
+    /// does not name are chosen even without it. DisksReplace and DisksRecreate choose new nodes only with it.
+    #[prost(string, optional, tag = "1")]
+    pub allocator: ::core::option::Option<::prost::alloc::string::String>,
+    /// The group to choose from. Default: any for a new instance, and its own for an existing one.
+    #[prost(string, optional, tag = "2")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    /// Turns every violation into a warning.
+    #[prost(bool, tag = "3")]
+    pub ignore_capacity: bool,
+    /// Turns violations of N+1, vCPU limits and tag rules into warnings.
+    #[prost(bool, tag = "4")]
+    pub ignore_soft_errors: bool,
+    /// Treats chosen nodes like named ones: where capacity is not enforced, a lack of room is only a warning.
+    #[prost(bool, tag = "5")]
+    pub best_effort: bool,
+    /// For migrations, failovers and DisksReplace: replaces the named node if it has no room or its hooks deny.
+    #[prost(bool, tag = "6")]
+    pub is_proposal: bool,
+}
+/// OP_INIT_CLUSTER. Only on the local socket of a master without a cluster.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterInit {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// fake or qemu; empty for qemu.
+    #[prost(string, tag = "2")]
+    pub hypervisor: ::prost::alloc::string::String,
+    /// Of the interface to hook scripts: 1 or 2. Default: 1.
+    #[prost(uint32, optional, tag = "3")]
+    pub hooks_version: ::core::option::Option<u32>,
+    /// Another address of the master, IP or IP/PREFIX, and the network device that has it: both or none.
+    #[prost(string, optional, tag = "4")]
+    pub master_netdev: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub master_ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "6")]
+    pub defaults: ::core::option::Option<DefaultsChange>,
+    #[prost(bool, tag = "7")]
+    pub ganeti_compat: bool,
+    /// As in ClusterModify.
+    #[prost(string, repeated, tag = "8")]
+    pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The IP address at which other hosts reach this one. Default: the master daemon's configured or detected address.
+    #[prost(string, optional, tag = "9")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_MASTER_FAILOVER. Only on the local socket of the master candidate that is to become master.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MasterFailover {}
+/// OP_ADD_NODE. The node must be pending.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Default: what the node advertised, else its source address.
+    #[prost(string, optional, tag = "2")]
+    pub primary_ip: ::core::option::Option<::prost::alloc::string::String>,
+    /// Default: the primary address.
+    #[prost(string, optional, tag = "3")]
+    pub secondary_ip: ::core::option::Option<::prost::alloc::string::String>,
+    /// Takes the place of a node of this name that is in the cluster already (a new machine or a new key).
+    #[prost(bool, tag = "4")]
+    pub readd: bool,
+    /// The group of nodes that it is in; default: the only one.
+    #[prost(string, optional, tag = "10")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_REMOVE_NODE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_INSTANCE_ADD.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Empty to let placement choose. A job shows the nodes that were chosen.
+    #[prost(string, tag = "2")]
+    pub primary: ::prost::alloc::string::String,
+    /// Only for mirror; unset to let placement choose.
+    #[prost(string, optional, tag = "3")]
+    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
+    /// diskless, file or mirror (also remote_raid1 and drbd).
+    #[prost(string, tag = "4")]
+    pub disk_template: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub disk_size_mib: u64,
+    #[prost(uint64, tag = "6")]
+    pub swap_size_mib: u64,
+    #[prost(uint64, tag = "7")]
+    pub memory_mib: u64,
+    #[prost(uint32, tag = "8")]
+    pub vcpus: u32,
+    #[prost(string, optional, tag = "9")]
+    pub ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "10")]
+    pub os: ::prost::alloc::string::String,
+    #[prost(bool, tag = "11")]
+    pub no_start: bool,
+    /// Set for an import.
+    #[prost(message, optional, tag = "12")]
+    pub source: ::core::option::Option<ImportSource>,
+    /// Copies are brought in sync later, while the guest computes.
+    #[prost(bool, tag = "13")]
+    pub no_wait_for_sync: bool,
+    /// The network that it is in. With it, `ip` may be `pool`: the first address of it that nobody has.
+    #[prost(string, optional, tag = "20")]
+    pub network: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "21")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// disk_size_mib, swap_size_mib, memory_mib, vcpus, ip and network are short for values of the fields below. Both forms for
+    /// one value are an error. In an import, each disk and NIC overrides the exported one at its index.
+    #[prost(message, repeated, tag = "30")]
+    pub disks: ::prost::alloc::vec::Vec<DeviceSettings>,
+    /// Empty for one default NIC.
+    #[prost(message, repeated, tag = "31")]
+    pub nics: ::prost::alloc::vec::Vec<DeviceSettings>,
+    #[prost(bool, tag = "32")]
+    pub no_nics: bool,
+    #[prost(map = "string, string", tag = "33")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "34")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "35")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Accepts a variant that the OS definition does not list.
+    #[prost(bool, tag = "36")]
+    pub force_variant: bool,
+    /// Turns violations of the instance policy into warnings.
+    #[prost(bool, tag = "37")]
+    pub ignore_ipolicy: bool,
+    /// Leaves the disks empty and the instance down.
+    #[prost(bool, tag = "38")]
+    pub no_install: bool,
+    /// Stored, but shown only to the scripts of the OS definition. Jobs show <redacted> for each value.
+    #[prost(map = "string, string", tag = "39")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The same, but not stored: the job fails if the master changes before the installation.
+    #[prost(map = "string, string", tag = "40")]
+    pub os_params_secret: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, optional, tag = "41")]
+    pub cloud_init: ::core::option::Option<CloudInitChange>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// The storage pool of the disks that name none; by default that of the template.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+    /// Set for a clone. An empty disk_template then stands for the source's template and pools, and os must be empty.
+    #[prost(message, optional, tag = "52")]
+    pub clone_of: ::core::option::Option<CloneSource>,
+    /// Default: that of its source, else the only one in which a confined caller is an operator, else "default".
+    #[prost(string, optional, tag = "53")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CloneSource {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// By default, the instance as it is when the job runs.
+    #[prost(string, optional, tag = "2")]
+    pub snapshot: ::core::option::Option<::prost::alloc::string::String>,
+    /// A NIC stays in its network, and gets a new address from it if it had one. The tags are copied. InstanceAdd can name
+    /// others, and these fields leave them out.
+    #[prost(bool, tag = "3")]
+    pub omit_network: bool,
+    #[prost(bool, tag = "4")]
+    pub omit_ip: bool,
+    #[prost(bool, tag = "5")]
+    pub omit_tags: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportSource {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// The exported instance's name on that node, the export's uuid, or the absolute path of a directory.
+    #[prost(string, tag = "2")]
+    pub export: ::prost::alloc::string::String,
+    /// The exported network, IP address and tags are restored, unless InstanceAdd names others or these fields leave them out.
+    #[prost(bool, tag = "3")]
+    pub omit_network: bool,
+    #[prost(bool, tag = "4")]
+    pub omit_ip: bool,
+    #[prost(bool, tag = "5")]
+    pub omit_tags: bool,
+    /// By default the newest export.
+    #[prost(uint32, optional, tag = "6")]
+    pub generation: ::core::option::Option<u32>,
+    /// Copies the dumps of a Ganeti export as disk images, without the import script of the OS definition.
+    #[prost(bool, tag = "7")]
+    pub raw: bool,
+}
+/// OP_INSTANCE_MULTI_ALLOC: its commit submits a job for each instance.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceMultiAlloc {
+    /// 1 to 100.
+    #[prost(message, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<InstanceAdd>,
+}
+/// OP_BACKUP_EXPORT.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupExport {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub no_shutdown: bool,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+    /// Any of the following adds a generation instead of replacing the plain export.
+    /// Stores only the changes since the last generation, and implies no_shutdown.
+    #[prost(bool, tag = "11")]
+    pub incremental: bool,
+    /// Keeps so many of the generations that have no schedule.
+    #[prost(uint32, optional, tag = "12")]
+    pub keep: ::core::option::Option<u32>,
+    /// The schedule to which the generation belongs, and whose retention applies. Implies incremental.
+    #[prost(string, optional, tag = "13")]
+    pub schedule: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_BACKUP_REMOVE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupRemove {
+    /// The exported instance's name; the instance may be gone.
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The node that stores the export.
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// Removes this generation instead of the plain export.
+    #[prost(uint32, optional, tag = "3")]
+    pub generation: ::core::option::Option<u32>,
+    /// Removes the plain export and all generations.
+    #[prost(bool, tag = "4")]
+    pub all: bool,
+    /// Chooses among the exports of several instances that had the name: this one, or with `all` those of its owner.
+    #[prost(string, optional, tag = "5")]
+    pub uuid: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_INSTANCE_START.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceStart {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub force: bool,
+    /// For this start only.
+    #[prost(map = "string, string", tag = "3")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "4")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Set by the master for an automatic restart, which is refused if the instance was shut down or has moved since.
+    #[prost(uint64, optional, tag = "5")]
+    pub restart_generation: ::core::option::Option<u64>,
+}
+/// OP_INSTANCE_SHUTDOWN.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceShutdown {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "2")]
+    pub timeout_s: ::core::option::Option<u32>,
+    /// The operator has made sure that the primary, which is marked offline, runs the guest no more.
+    #[prost(bool, tag = "3")]
+    pub fenced: bool,
+    /// Accepts an instance that is marked offline.
+    #[prost(bool, tag = "4")]
+    pub force: bool,
+}
+/// OP_INSTANCE_MODIFY. What is absent stays.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceModify {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(uint64, optional, tag = "2")]
+    pub memory_mib: ::core::option::Option<u64>,
+    #[prost(uint32, optional, tag = "3")]
+    pub vcpus: ::core::option::Option<u32>,
+    /// `none` takes the address away; `pool` is the first of the network that nobody has.
+    #[prost(string, optional, tag = "4")]
+    pub ip: ::core::option::Option<::prost::alloc::string::String>,
+    /// `none` takes it out of its network, and its address away. To be named with each new address of an instance of a network.
+    #[prost(string, optional, tag = "20")]
+    pub network: ::core::option::Option<::prost::alloc::string::String>,
+    /// Applied in order. memory_mib, vcpus, ip and network are short for maxmem, vcpus and a change of NIC 0.
+    #[prost(message, repeated, tag = "30")]
+    pub disks: ::prost::alloc::vec::Vec<DeviceChange>,
+    #[prost(message, repeated, tag = "31")]
+    pub nics: ::prost::alloc::vec::Vec<DeviceChange>,
+    /// Nothing is reinstalled.
+    #[prost(string, optional, tag = "32")]
+    pub os: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(map = "string, string", tag = "33")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "34")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "35")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Accepts a variant that the OS definition does not list.
+    #[prost(bool, tag = "36")]
+    pub force_variant: bool,
+    /// Turns violations of the instance policy into warnings.
+    #[prost(bool, tag = "37")]
+    pub ignore_ipolicy: bool,
+    /// Converts all disks between file and mirror; for the latter, placement chooses the secondary node unless it is set.
+    #[prost(string, optional, tag = "38")]
+    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "39")]
+    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "40")]
+    pub no_wait_for_sync: bool,
+    /// An instance that is marked offline is down and cannot be started.
+    #[prost(bool, optional, tag = "41")]
+    pub offline: ::core::option::Option<bool>,
+    /// As in InstanceAdd.
+    #[prost(map = "string, string", tag = "42")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, optional, tag = "43")]
+    pub cloud_init: ::core::option::Option<CloudInitChange>,
+    /// The changes of devices that a running guest gets at once. Empty: additions and removals, where possible. if-possible:
+    /// changes of NICs too. required: the same, and the job fails if one is not possible. never: none.
+    #[prost(string, tag = "44")]
+    pub hotplug: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// Moves all disks to this storage pool.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+    /// Moves it to this project, with its snapshots and backups. It needs the role admin.
+    #[prost(string, optional, tag = "52")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+    /// Replaces its notes: plain text of at most 4,096 bytes. An empty text removes them.
+    #[prost(string, optional, tag = "53")]
+    pub notes: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_INSTANCE_FAILOVER.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceFailover {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub ignore_consistency: bool,
+    /// The operator has made sure that the old primary, which is marked offline, runs the guest no more.
+    #[prost(bool, tag = "3")]
+    pub fenced: bool,
+    /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
+    #[prost(string, optional, tag = "4")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+    /// Set by the master for an automatic recovery: the instance must be up with this generation on a lost node.
+    #[prost(uint64, optional, tag = "11")]
+    pub recover_generation: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_REMOVE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceRemove {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+}
+/// OP_INSTANCE_ADD_MDDRBD.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MirrorAdd {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// An index, a name or a UUID.
+    #[prost(string, tag = "2")]
+    pub disk: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_REMOVE_MDDRBD.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MirrorRemove {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub disk: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub disk_id: u32,
+}
+/// OP_INSTANCE_REPLACE_DISKS.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisksReplace {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Default: the current secondary.
+    #[prost(string, optional, tag = "2")]
+    pub new_secondary: ::core::option::Option<::prost::alloc::string::String>,
+    /// The primary's files are made anew, from the copies, instead of the copies.
+    #[prost(bool, tag = "3")]
+    pub on_primary: bool,
+    /// Repairs only the replicas that are not in sync. A master before 0.3.0 ignores this, and replaces all.
+    #[prost(bool, tag = "4")]
+    pub auto: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterModify {
+    /// What is unspecified stays.
+    #[prost(message, optional, tag = "1")]
+    pub hooks: ::core::option::Option<HookPolicy>,
+    /// Sets hook_on_error back to its default.
+    #[prost(bool, tag = "2")]
+    pub on_error_default: bool,
+    /// Short for the hypervisor parameter accel: auto, kvm or tcg.
+    #[prost(string, optional, tag = "3")]
+    pub accel: ::core::option::Option<::prost::alloc::string::String>,
+    /// Short for the NIC parameters mode and link: none, user or bridge:NAME.
+    #[prost(string, optional, tag = "4")]
+    pub nic: ::core::option::Option<::prost::alloc::string::String>,
+    /// A program that makes sure that a node is off, run on the master as COMMAND NODE ADDRESS; empty for none.
+    #[prost(string, optional, tag = "5")]
+    pub fence_command: ::core::option::Option<::prost::alloc::string::String>,
+    /// Jobs that had not begun when the master stopped go on only if none was away for longer; 0 for any time.
+    #[prost(uint64, optional, tag = "6")]
+    pub resume_limit_ms: ::core::option::Option<u64>,
+    /// The network device that has the master address, and the address: IP or IP/PREFIX; empty for none.
+    #[prost(string, optional, tag = "7")]
+    pub master_netdev: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "8")]
+    pub master_ip: ::core::option::Option<::prost::alloc::string::String>,
+    /// Command lines that admins may run on nodes: an absolute program and its arguments, one blank between, * for any one.
+    #[prost(string, repeated, tag = "30")]
+    pub allow_commands: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "31")]
+    pub disallow_commands: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Absolute paths of files that admins may copy to nodes.
+    #[prost(string, repeated, tag = "32")]
+    pub allow_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "33")]
+    pub disallow_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Rows of hook_policy: what differs in single directories.
+    #[prost(message, repeated, tag = "20")]
+    pub hook_policy: ::prost::alloc::vec::Vec<HookPolicyRow>,
+    #[prost(message, optional, tag = "40")]
+    pub defaults: ::core::option::Option<DefaultsChange>,
+    /// Selects Ganeti's meaning where it conflicts with that of earlier releases.
+    #[prost(bool, optional, tag = "41")]
+    pub ganeti_compat: ::core::option::Option<bool>,
+    /// Directories on the nodes below which hypervisor parameters may name files.
+    #[prost(string, repeated, tag = "42")]
+    pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "43")]
+    pub disallow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A change of what holds in one directory of hooks.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HookPolicyRow {
+    /// For example instance-add-pre.d.
+    #[prost(string, tag = "1")]
+    pub directory: ::prost::alloc::string::String,
+    /// What was set before is gone.
+    #[prost(bool, tag = "2")]
+    pub reset: bool,
+    /// What is set; the rest stays. Without master_required and timeout_max_ms, which are the cluster's.
+    #[prost(message, optional, tag = "3")]
+    pub set: ::core::option::Option<HookPolicy>,
+}
+/// All instances must be gone, and all nodes but the master.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterDestroy {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, optional, tag = "2")]
+    pub offline: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "3")]
+    pub drained: ::core::option::Option<bool>,
+    /// Admins only: the certificate authority's key goes with the office.
+    #[prost(bool, optional, tag = "6")]
+    pub master_candidate: ::core::option::Option<bool>,
+    #[prost(string, optional, tag = "4")]
+    pub primary_ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub secondary_ip: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Renews the certificates of the nodes named, or of all.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CertificatesRenew {
+    #[prost(string, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Also replaces the CA and the master key; for all nodes only.
+    #[prost(bool, tag = "2")]
+    pub new_ca: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClientCertificateSign {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// reader, operator or admin.
+    #[prost(string, tag = "2")]
+    pub role: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "3")]
+    pub csr_der: ::prost::alloc::vec::Vec<u8>,
+    /// It may ask for people who have logged in to it, each with the lower of both roles.
+    #[prost(bool, tag = "4")]
+    pub gateway: bool,
+    /// The project in which it has its role; unset for the whole cluster.
+    #[prost(string, optional, tag = "5")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClientCertificateRevoke {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_JOB_REPAIR: does what the job's undo could not, where it is still wanted, and frees the locks of a blocked job.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobRepair {
+    #[prost(uint64, tag = "1")]
+    pub job: u64,
+}
+/// OP_INSTANCE_REBOOT.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceReboot {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// soft, hard or full; empty for soft.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+}
+/// OP_INSTANCE_REINSTALL. What the disks hold is gone.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceReinstall {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Default: its own.
+    #[prost(string, optional, tag = "2")]
+    pub os: ::core::option::Option<::prost::alloc::string::String>,
+    /// For dry runs only: checks an instance that is up as if it had been shut down first.
+    #[prost(bool, tag = "3")]
+    pub after_shutdown: bool,
+    /// Stored with the instance.
+    #[prost(map = "string, string", tag = "4")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(bool, tag = "5")]
+    pub force_variant: bool,
+    /// As in InstanceAdd.
+    #[prost(map = "string, string", tag = "6")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "7")]
+    pub os_params_secret: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, optional, tag = "8")]
+    pub cloud_init: ::core::option::Option<CloudInitChange>,
+}
+/// OP_INSTANCE_RENAME.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceRename {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub new_name: ::prost::alloc::string::String,
+}
+/// OP_INSTANCE_GROW_DISK.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskGrow {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// An index, a name or a UUID.
+    #[prost(string, tag = "2")]
+    pub disk: ::prost::alloc::string::String,
+    /// By so many MiB.
+    #[prost(uint64, tag = "3")]
+    pub by_mib: u64,
+    /// by_mib is the new size.
+    #[prost(bool, tag = "4")]
+    pub absolute: bool,
+    #[prost(bool, tag = "5")]
+    pub ignore_ipolicy: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_MIGRATE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceMigrate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
+    #[prost(string, optional, tag = "2")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// Migrates a guest to a node that lacks some of its CPU features.
+    #[prost(bool, tag = "3")]
+    pub ignore_cpu_mismatch: bool,
+    /// Fails over an instance that cannot be migrated.
+    #[prost(bool, tag = "4")]
+    pub allow_failover: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies all disks into this storage pool.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "52")]
+    pub copy_disks: bool,
+}
+/// OP_INSTANCE_MIRRORS_SETTLE: the configuration follows what the instance's mirrors do.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MirrorsSettle {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+}
+/// OP_INSTANCE_MIRRORS_SYNC: copies that miss writes are brought in sync again.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MirrorsSync {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+}
+/// OP_GROUP_ADD: a group of nodes, still without any.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// preferred, last_resort or unallocable; empty for preferred.
+    #[prost(string, tag = "2")]
+    pub alloc_policy: ::prost::alloc::string::String,
+    /// As in DefaultsChange.
+    #[prost(map = "string, string", tag = "3")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// OP_GROUP_MODIFY. What is absent stays.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub alloc_policy: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in DefaultsChange.
+    #[prost(map = "string, string", tag = "3")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// OP_GROUP_REMOVE. It has no nodes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_GROUP_RENAME.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupRename {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub new_name: ::prost::alloc::string::String,
+}
+/// OP_GROUP_ASSIGN_NODES: nodes go to another group.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupAssignNodes {
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_NETWORK_ADD.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// For example 198.51.100.0/24; from /16 to /30.
+    #[prost(string, tag = "2")]
+    pub subnet: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub gateway: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub subnet6: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub gateway6: ::core::option::Option<::prost::alloc::string::String>,
+    /// The first three octets of its instances' MAC addresses, for example aa:00:55.
+    #[prost(string, optional, tag = "6")]
+    pub mac_prefix: ::core::option::Option<::prost::alloc::string::String>,
+    /// Addresses that no instance gets.
+    #[prost(string, repeated, tag = "7")]
+    pub reserved: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "8")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The addresses of the name servers that cloud-init configures.
+    #[prost(string, repeated, tag = "9")]
+    pub dns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_NETWORK_REMOVE. Nothing uses it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_NETWORK_RENAME.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkRename {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub new_name: ::prost::alloc::string::String,
+}
+/// OP_NETWORK_MODIFY. What is absent stays; `none` takes it away.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub gateway: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub subnet6: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub gateway6: ::core::option::Option<::prost::alloc::string::String>,
+    /// Of instances that come into it from now on.
+    #[prost(string, optional, tag = "5")]
+    pub mac_prefix: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "6")]
+    pub reserve: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "7")]
+    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "8")]
+    pub dns: ::core::option::Option<TextList>,
+}
+/// OP_NETWORK_CONNECT: instances on the group's nodes can be in the network.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkConnect {
+    #[prost(string, tag = "1")]
+    pub network: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// bridged or routed.
+    #[prost(string, tag = "3")]
+    pub mode: ::prost::alloc::string::String,
+    /// A bridge on each node of the group, or a routing table (empty for the main one).
+    #[prost(string, tag = "4")]
+    pub link: ::prost::alloc::string::String,
+    /// As the NIC parameter; only for bridged.
+    #[prost(string, tag = "5")]
+    pub vlan: ::prost::alloc::string::String,
+}
+/// OP_NETWORK_DISCONNECT. No instance on the group's nodes is in the network.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkDisconnect {
+    #[prost(string, tag = "1")]
+    pub network: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+}
+/// OP_TAGS_SET: adds tags.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TagsSet {
+    #[prost(message, optional, tag = "1")]
+    pub object: ::core::option::Option<TagObject>,
+    #[prost(string, repeated, tag = "2")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_TAGS_DEL: takes tags away; each must be there.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TagsDel {
+    #[prost(message, optional, tag = "1")]
+    pub object: ::core::option::Option<TagObject>,
+    #[prost(string, repeated, tag = "2")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_NODE_MIGRATE: its commit asks for a job for each instance whose primary the node is.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeMigrate {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// What can't leave stays, and is told; else nothing leaves then.
+    #[prost(bool, tag = "2")]
+    pub ignore_unmovable: bool,
+    #[prost(bool, tag = "3")]
+    pub ignore_cpu_mismatch: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "51")]
+    pub copy_disks: bool,
+}
+/// OP_NODE_EVACUATE: its commit asks for a job or two for each instance that leaves the node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeEvacuate {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// all, primaries or secondaries; empty for all.
+    #[prost(string, tag = "2")]
+    pub which: ::prost::alloc::string::String,
+    /// Gets the copies; by default placement chooses a node of the same group for each instance.
+    #[prost(string, optional, tag = "3")]
+    pub new_secondary: ::core::option::Option<::prost::alloc::string::String>,
+    /// Of all failovers.
+    #[prost(bool, tag = "4")]
+    pub ignore_consistency: bool,
+    #[prost(bool, tag = "5")]
+    pub fenced: bool,
+    /// What can't leave stays, and is told; else nothing leaves then.
+    #[prost(bool, tag = "6")]
+    pub ignore_unmovable: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "51")]
+    pub copy_disks: bool,
+}
+/// OP_INSTANCE_MOVE: the instance is down while its disks are copied.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceMove {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Empty to let placement choose.
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies all disks into this storage pool.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_INSTANCE_RECREATE_DISKS: new, empty disks in the place of lost ones.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisksRecreate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Indexes, names or UUIDs; empty for all.
+    #[prost(string, repeated, tag = "2")]
+    pub disks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The primary afterwards, and the secondary; empty where they stay.
+    #[prost(string, repeated, tag = "3")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_CLUSTER_RENAME.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterRename {
+    #[prost(string, tag = "1")]
+    pub new_name: ::prost::alloc::string::String,
+}
+/// OP_CLUSTER_VERIFY: the site's own checks, which are its scripts; the rest of a verification is QueryService.Verify.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterVerify {}
+/// OP_OS_MODIFY: changes the defaults for the instances of an OS definition or variant.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OsModify {
+    #[prost(string, tag = "1")]
+    pub os: ::prost::alloc::string::String,
+    #[prost(map = "string, string", tag = "2")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "3")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// As in InstanceAdd.
+    #[prost(map = "string, string", tag = "4")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// OP_OS_ADD: turns an upload into an image. The last three fields come from ImageService.UploadImage.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OsAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// A UUID.
+    #[prost(string, tag = "3")]
+    pub upload: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub content: ::core::option::Option<ImageContent>,
+}
+/// OP_OS_REMOVE: removes an uploaded image. Instances that were installed from it are not affected.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OsRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_NODE_RECOVER.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRecover {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_NODE_FENCE. The master submits it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeFence {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_NODE_REJOIN. The master submits it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRejoin {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub ends_probation: bool,
+}
+/// OP_NODE_MAINTENANCE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeMaintenance {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub on: bool,
+    /// Leaves running instances that cannot be moved.
+    #[prost(bool, tag = "3")]
+    pub ignore_unmovable: bool,
+    /// Submits no jobs to move instances.
+    #[prost(bool, tag = "4")]
+    pub keep_instances: bool,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "5")]
+    pub copy_disks: bool,
+}
+/// OP_NODE_ROLL. The previous job of a roll submits it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRoll {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The UUID of its chain of jobs.
+    #[prost(string, tag = "2")]
+    pub chain: ::prost::alloc::string::String,
+}
+/// OP_CLUSTER_ROLL.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterRoll {
+    /// start, resume, skip or abort.
+    #[prost(string, tag = "1")]
+    pub action: ::prost::alloc::string::String,
+    /// In order. Empty for all online nodes, with the master last.
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Fails unless each host reboots.
+    #[prost(bool, tag = "3")]
+    pub expect_reboot: bool,
+    /// Runs the scripts even though instances that cannot be moved run on the node.
+    #[prost(bool, tag = "4")]
+    pub ignore_unmovable: bool,
+    /// The limit of each wait; default 1800.
+    #[prost(uint32, optional, tag = "5")]
+    pub timeout_s: ::core::option::Option<u32>,
+}
+/// OP_INSTANCE_SNAPSHOT
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotCreate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// By default the time in UTC.
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_INSTANCE_ROLLBACK: the instance must be down.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotRollback {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// May be omitted if the instance has only one snapshot.
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_SNAPSHOT_REMOVE
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotRemove {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// May be omitted if the instance has only one snapshot.
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_BACKUP_VERIFY
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupVerify {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// By default all generations, and the plain export.
+    #[prost(uint32, optional, tag = "3")]
+    pub generation: ::core::option::Option<u32>,
+}
+/// Unset fields keep their value or their default.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleSettings {
+    /// The node that stores the generations. A new schedule needs one.
+    #[prost(string, optional, tag = "1")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// HH:MM or HH:MM:SS in UTC, by default 02:00.
+    #[prost(string, optional, tag = "2")]
+    pub at: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    pub instances: ::core::option::Option<TextList>,
+    /// Also selects the instances that have any of these.
+    #[prost(message, optional, tag = "4")]
+    pub tags: ::core::option::Option<TextList>,
+    /// By default 7.
+    #[prost(uint32, optional, tag = "5")]
+    pub keep_daily: ::core::option::Option<u32>,
+    /// By default 4.
+    #[prost(uint32, optional, tag = "6")]
+    pub keep_weekly: ::core::option::Option<u32>,
+    /// Most jobs at a time, by default 2.
+    #[prost(uint32, optional, tag = "7")]
+    pub parallel: ::core::option::Option<u32>,
+    /// A backup is missed once it has been due for so long, by default 6 h.
+    #[prost(uint64, optional, tag = "8")]
+    pub window_ms: ::core::option::Option<u64>,
+}
+/// OP_BACKUP_SCHEDULE_ADD
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<ScheduleSettings>,
+}
+/// OP_BACKUP_SCHEDULE_MODIFY
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<ScheduleSettings>,
+}
+/// OP_BACKUP_SCHEDULE_REMOVE
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// Takes over the defaults, groups, networks, pools and tags of a Ganeti cluster, and reserves its addresses. May be repeated.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiClusterImport {
+    /// Any node that is also in the Ganeti cluster; by default the master.
+    #[prost(string, optional, tag = "1")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Takes over an instance of Ganeti, with its disks in place.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiInstanceImport {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Keeps the guest running, or else fails.
+    #[prost(bool, tag = "2")]
+    pub live: bool,
+    /// Limit of a clean shutdown; default 120.
+    #[prost(uint32, optional, tag = "3")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+}
+/// Returns an imported instance to Ganeti, with a reboot.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiGiveBack {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Limit of a clean shutdown; default 120.
+    #[prost(uint32, optional, tag = "2")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+}
+/// Closes the way back, and deletes the links and volumes that only Ganeti would use.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiFinish {
+    /// Empty for all, which also ends the move.
+    #[prost(string, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Ends the move without asking Ganeti, and deletes nothing.
+    #[prost(bool, tag = "2")]
+    pub abandon: bool,
+}
+/// OP_CLUSTER_RECONCILE: adopts the differences that WatcherService.CompareWithNodes reports as adoptable.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterReconcile {
+    /// Empty for all instances, and the backups.
+    #[prost(string, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For one instance: the node, or the volumes, whose data it keeps.
+    #[prost(string, repeated, tag = "2")]
+    pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_CLUSTER_BALANCE. Like the next two, it is a workflow: its job ends after its child_jobs, succeeds if
+/// they all do, and passes a cancel on to them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterBalance {
+    /// As PlanBalance returned them.
+    #[prost(message, repeated, tag = "1")]
+    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
+}
+/// OP_NODE_FAILOVER: an InstanceFailover with these options for each primary instance.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeFailover {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub ignore_consistency: bool,
+    #[prost(bool, tag = "3")]
+    pub fenced: bool,
+    #[prost(uint32, optional, tag = "4")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_REBUILD: dry runs, a shutdown if the instance is up, the reinstallation, and a start.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceRebuild {
+    /// Its after_shutdown has no effect.
+    #[prost(message, optional, tag = "1")]
+    pub reinstall: ::core::option::Option<InstanceReinstall>,
+    #[prost(bool, tag = "2")]
+    pub start: bool,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum JobEnding {
+    Unspecified = 0,
+    Success = 1,
+    Error = 2,
+    Canceled = 3,
+}
+impl JobEnding {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "JOB_ENDING_UNSPECIFIED",
+            Self::Success => "JOB_ENDING_SUCCESS",
+            Self::Error => "JOB_ENDING_ERROR",
+            Self::Canceled => "JOB_ENDING_CANCELED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "JOB_ENDING_UNSPECIFIED" => Some(Self::Unspecified),
+            "JOB_ENDING_SUCCESS" => Some(Self::Success),
+            "JOB_ENDING_ERROR" => Some(Self::Error),
+            "JOB_ENDING_CANCELED" => Some(Self::Canceled),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod operation_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Clients built on gRPC's C core (Python, Ruby, C++) must set `grpc.default_authority` on the master's unix socket.
+    #[derive(Debug, Clone)]
+    pub struct OperationServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl OperationServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> OperationServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> OperationServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            OperationServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Submits an operation; when this answers, the job is durable.
+        pub async fn submit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SubmitRequest>,
+        ) -> std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.OperationService/Submit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.OperationService", "Submit"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod operation_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with OperationServiceServer.
+    pub trait OperationService: std::marker::Send + std::marker::Sync + 'static {
+        /// Submits an operation; when this answers, the job is durable.
+        fn submit(
+            &self,
+            request: tonic::Request<super::SubmitRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>> + std::marker::Send;
+    }
+    /// Clients built on gRPC's C core (Python, Ruby, C++) must set `grpc.default_authority` on the master's unix socket.
+    #[derive(Debug)]
+    pub struct OperationServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> OperationServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for OperationServiceServer<T>
+    where
+        T: OperationService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.OperationService/Submit" => {
+                    #[allow(non_camel_case_types)]
+                    struct SubmitSvc<T: OperationService>(pub Arc<T>);
+                    impl<
+                        T: OperationService,
+                    > tonic::server::UnaryService<super::SubmitRequest>
+                    for SubmitSvc<T> {
+                        type Response = super::SubmitResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SubmitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as OperationService>::submit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SubmitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for OperationServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.OperationService";
+    impl<T> tonic::server::NamedService for OperationServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompareWithNodesRequest {
     /// Empty for all instances, and the backups.
@@ -19571,6 +16457,12 @@ pub struct NodeInfo {
     /// `state`.
     #[prost(message, optional, tag = "58")]
     pub main_pool: ::core::option::Option<MainPool>,
+    /// Unset unless the node is reached and reports it.
+    #[prost(message, optional, tag = "70")]
+    pub load: ::core::option::Option<NodeLoad>,
+    /// The texts of its ENODELOAD findings. The node is overloaded if there are any.
+    #[prost(string, repeated, tag = "71")]
+    pub starvation: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MainPool {
@@ -19715,6 +16607,9 @@ pub struct InstanceInfo {
     pub crash_cause: ::prost::alloc::string::String,
     #[prost(string, tag = "69")]
     pub project: ::prost::alloc::string::String,
+    /// Plain text, whose only control characters are tabs and line feeds.
+    #[prost(string, tag = "75")]
+    pub notes: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloudInitInfo {
@@ -20036,7 +16931,7 @@ pub struct VerifyResponse {
 pub struct VerifyFinding {
     #[prost(bool, tag = "1")]
     pub error: bool,
-    /// cluster, node or instance.
+    /// cluster, node, instance, or a notification target.
     #[prost(string, tag = "2")]
     pub object_type: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
@@ -20049,6 +16944,17 @@ pub struct VerifyFinding {
     /// The script that found it, where it was one of the site's own.
     #[prost(message, optional, tag = "6")]
     pub script: ::core::option::Option<ScriptResult>,
+    /// The kind of problem in a few words, and what to do about it.
+    #[prost(string, tag = "7")]
+    pub title: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub remedy: ::prost::alloc::string::String,
+    /// Refines EINSTANCESTATE: down, up, paused, recovering, node_unreachable, node_offline or disks_offline.
+    #[prost(string, tag = "9")]
+    pub condition: ::prost::alloc::string::String,
+    /// The project of an instance.
+    #[prost(string, tag = "10")]
+    pub project: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchClusterRequest {}
@@ -21678,6 +18584,4546 @@ pub mod query_service_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetStatusRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterStatus {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub master: ::prost::alloc::string::String,
+    /// ok, warning or error: the worst problem that is pending or open, and not silenced.
+    #[prost(string, tag = "3")]
+    pub health: ::prost::alloc::string::String,
+    /// Errors first; among them, those with the most consequences.
+    #[prost(message, repeated, tag = "4")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
+    /// Planned conditions, such as a node in maintenance with its consequences. They are not problems.
+    #[prost(message, repeated, tag = "5")]
+    pub planned: ::prost::alloc::vec::Vec<Problem>,
+    #[prost(message, repeated, tag = "6")]
+    pub silences: ::prost::alloc::vec::Vec<Silence>,
+    /// Unset for a project's member.
+    #[prost(message, optional, tag = "7")]
+    pub capacity: ::core::option::Option<ClusterCapacity>,
+    /// The number of instances with each status.
+    #[prost(map = "string, uint32", tag = "8")]
+    pub instances: ::std::collections::HashMap<::prost::alloc::string::String, u32>,
+    /// As in VerifyResponse.
+    #[prost(string, repeated, tag = "9")]
+    pub advice: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The age of this answer's data.
+    #[prost(uint64, tag = "10")]
+    pub age_ms: u64,
+}
+/// Sizes cover only the nodes that are up.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterCapacity {
+    #[prost(uint32, tag = "1")]
+    pub nodes: u32,
+    #[prost(uint32, tag = "2")]
+    pub nodes_up: u32,
+    #[prost(uint32, tag = "3")]
+    pub nodes_in_maintenance: u32,
+    #[prost(uint64, tag = "4")]
+    pub memory_total_mib: u64,
+    #[prost(uint64, tag = "5")]
+    pub memory_free_mib: u64,
+    /// The nodes' main pools.
+    #[prost(uint64, tag = "6")]
+    pub disk_total_mib: u64,
+    #[prost(uint64, tag = "7")]
+    pub disk_free_mib: u64,
+    #[prost(uint64, tag = "8")]
+    pub cpus: u64,
+    /// Of the instances that are marked up.
+    #[prost(uint64, tag = "9")]
+    pub vcpus: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Problem {
+    /// The same in all events of one problem. Empty until it opens.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Several texts with one code and object are joined. It is an error if any consequence is.
+    #[prost(message, optional, tag = "2")]
+    pub finding: ::core::option::Option<VerifyFinding>,
+    #[prost(uint64, tag = "3")]
+    pub started_ms: u64,
+    /// In problem_closed, those that outlast their cause.
+    #[prost(message, repeated, tag = "4")]
+    pub consequences: ::prost::alloc::vec::Vec<VerifyFinding>,
+    #[prost(enumeration = "ProblemState", tag = "5")]
+    pub state: i32,
+    #[prost(uint64, optional, tag = "6")]
+    pub silenced_until_ms: ::core::option::Option<u64>,
+    /// An event lists at most 200 consequences. This counts the others.
+    #[prost(uint32, tag = "7")]
+    pub omitted: u32,
+}
+/// Needs a code, an object or both. Replaces a silence with the same ones.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddSilenceRequest {
+    #[prost(string, tag = "1")]
+    pub code: ::prost::alloc::string::String,
+    /// As in VerifyFinding.
+    #[prost(string, tag = "2")]
+    pub object_type: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub object: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub duration_ms: u64,
+    #[prost(string, tag = "5")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveSilenceRequest {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Silence {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(string, tag = "2")]
+    pub code: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub object_type: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub object: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub until_ms: u64,
+    #[prost(string, tag = "6")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WatchEventsRequest {
+    /// A batch's cursor or an event's ID. "0" is the start of the log.
+    #[prost(string, tag = "1")]
+    pub after: ::prost::alloc::string::String,
+    /// Without `after`: how many past events to start with, at most 10,000.
+    #[prost(uint32, tag = "2")]
+    pub last: u32,
+    /// Waits for new events. An empty batch is sent at least every 10 s.
+    #[prost(bool, tag = "3")]
+    pub follow: bool,
+    /// Any of problem, guest, job and master. Empty for all.
+    #[prost(string, repeated, tag = "4")]
+    pub kinds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EventBatch {
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+    /// Resumes after this batch, at any master.
+    #[prost(string, tag = "2")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Events after the previous cursor were overwritten, or lost in a restore.
+    #[prost(bool, tag = "3")]
+    pub expired: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Event {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub time_ms: u64,
+    #[prost(oneof = "event::Kind", tags = "3, 4, 5, 6, 7, 8, 9")]
+    pub kind: ::core::option::Option<event::Kind>,
+}
+/// Nested message and enum types in `Event`.
+pub mod event {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "3")]
+        ProblemOpened(super::Problem),
+        /// It became an error, or reached another project.
+        #[prost(message, tag = "4")]
+        ProblemWorsened(super::Problem),
+        #[prost(message, tag = "5")]
+        ProblemClosed(super::Problem),
+        #[prost(message, tag = "6")]
+        GuestChanged(super::GuestEvent),
+        #[prost(message, tag = "7")]
+        JobSubmitted(super::JobSummaryEvent),
+        #[prost(message, tag = "8")]
+        JobEnded(super::JobSummaryEvent),
+        #[prost(message, tag = "9")]
+        MasterChanged(super::MasterEvent),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestEvent {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub project: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub node: ::prost::alloc::string::String,
+    /// As in InstanceInfo. Empty if the instance was removed.
+    #[prost(string, tag = "5")]
+    pub status: ::prost::alloc::string::String,
+    /// Both are empty for a new instance.
+    #[prost(string, tag = "6")]
+    pub previous_node: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub previous_status: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobSummaryEvent {
+    #[prost(uint64, tag = "1")]
+    pub job: u64,
+    #[prost(string, tag = "2")]
+    pub operation: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub project: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub user: ::prost::alloc::string::String,
+    /// success, error or canceled; empty in job_submitted.
+    #[prost(string, tag = "6")]
+    pub result: ::prost::alloc::string::String,
+    #[prost(bool, tag = "7")]
+    pub dry_run: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MasterEvent {
+    #[prost(string, tag = "1")]
+    pub master: ::prost::alloc::string::String,
+    /// The same node after a restart; empty in the first such event.
+    #[prost(string, tag = "2")]
+    pub previous_master: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub epoch: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTargetsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListTargetsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub targets: ::prost::alloc::vec::Vec<TargetInfo>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TargetRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetTargetRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// mail, webhook or heartbeat adds a target. Empty changes an existing one.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// See docs/notifications.md. An empty value restores the default.
+    #[prost(map = "string, string", tag = "3")]
+    pub settings: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TargetInfo {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// Secrets, and the path and query of a URL, are redacted.
+    #[prost(map = "string, string", tag = "3")]
+    pub settings: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The following are since this master started.
+    #[prost(uint64, optional, tag = "4")]
+    pub delivered_ms: ::core::option::Option<u64>,
+    /// Failed attempts in a row, and the last one's cause.
+    #[prost(uint32, tag = "5")]
+    pub failures: u32,
+    #[prost(string, tag = "6")]
+    pub error: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ProblemState {
+    Unspecified = 0,
+    /// Present, but silenced or too recent to be announced.
+    Pending = 1,
+    Open = 2,
+    /// Gone, but not yet for long enough to close.
+    Clearing = 3,
+    Closed = 4,
+    Planned = 5,
+}
+impl ProblemState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PROBLEM_STATE_UNSPECIFIED",
+            Self::Pending => "PROBLEM_STATE_PENDING",
+            Self::Open => "PROBLEM_STATE_OPEN",
+            Self::Clearing => "PROBLEM_STATE_CLEARING",
+            Self::Closed => "PROBLEM_STATE_CLOSED",
+            Self::Planned => "PROBLEM_STATE_PLANNED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PROBLEM_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "PROBLEM_STATE_PENDING" => Some(Self::Pending),
+            "PROBLEM_STATE_OPEN" => Some(Self::Open),
+            "PROBLEM_STATE_CLEARING" => Some(Self::Clearing),
+            "PROBLEM_STATE_CLOSED" => Some(Self::Closed),
+            "PROBLEM_STATE_PLANNED" => Some(Self::Planned),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod health_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct HealthServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl HealthServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> HealthServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> HealthServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            HealthServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Contacts no node. A project's member gets only what concerns its instances.
+        pub async fn get_status(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetStatusRequest>,
+        ) -> std::result::Result<tonic::Response<super::ClusterStatus>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HealthService/GetStatus",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HealthService", "GetStatus"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn add_silence(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AddSilenceRequest>,
+        ) -> std::result::Result<tonic::Response<super::Silence>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HealthService/AddSilence",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HealthService", "AddSilence"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn remove_silence(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RemoveSilenceRequest>,
+        ) -> std::result::Result<tonic::Response<super::Silence>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HealthService/RemoveSilence",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HealthService", "RemoveSilence"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sends the events that the caller may see, oldest first.
+        pub async fn watch_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WatchEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::EventBatch>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HealthService/WatchEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HealthService", "WatchEvents"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod health_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with HealthServiceServer.
+    pub trait HealthService: std::marker::Send + std::marker::Sync + 'static {
+        /// Contacts no node. A project's member gets only what concerns its instances.
+        fn get_status(
+            &self,
+            request: tonic::Request<super::GetStatusRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ClusterStatus>, tonic::Status>> + std::marker::Send;
+        fn add_silence(
+            &self,
+            request: tonic::Request<super::AddSilenceRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::Silence>, tonic::Status>> + std::marker::Send;
+        fn remove_silence(
+            &self,
+            request: tonic::Request<super::RemoveSilenceRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::Silence>, tonic::Status>> + std::marker::Send;
+        /// Server streaming response type for the WatchEvents method.
+        type WatchEventsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::EventBatch, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Sends the events that the caller may see, oldest first.
+        fn watch_events(
+            &self,
+            request: tonic::Request<super::WatchEventsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<Self::WatchEventsStream>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    #[derive(Debug)]
+    pub struct HealthServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> HealthServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for HealthServiceServer<T>
+    where
+        T: HealthService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.HealthService/GetStatus" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetStatusSvc<T: HealthService>(pub Arc<T>);
+                    impl<
+                        T: HealthService,
+                    > tonic::server::UnaryService<super::GetStatusRequest>
+                    for GetStatusSvc<T> {
+                        type Response = super::ClusterStatus;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetStatusRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HealthService>::get_status(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetStatusSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HealthService/AddSilence" => {
+                    #[allow(non_camel_case_types)]
+                    struct AddSilenceSvc<T: HealthService>(pub Arc<T>);
+                    impl<
+                        T: HealthService,
+                    > tonic::server::UnaryService<super::AddSilenceRequest>
+                    for AddSilenceSvc<T> {
+                        type Response = super::Silence;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AddSilenceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HealthService>::add_silence(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AddSilenceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HealthService/RemoveSilence" => {
+                    #[allow(non_camel_case_types)]
+                    struct RemoveSilenceSvc<T: HealthService>(pub Arc<T>);
+                    impl<
+                        T: HealthService,
+                    > tonic::server::UnaryService<super::RemoveSilenceRequest>
+                    for RemoveSilenceSvc<T> {
+                        type Response = super::Silence;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RemoveSilenceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HealthService>::remove_silence(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RemoveSilenceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HealthService/WatchEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct WatchEventsSvc<T: HealthService>(pub Arc<T>);
+                    impl<
+                        T: HealthService,
+                    > tonic::server::ServerStreamingService<super::WatchEventsRequest>
+                    for WatchEventsSvc<T> {
+                        type Response = super::EventBatch;
+                        type ResponseStream = T::WatchEventsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WatchEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HealthService>::watch_events(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WatchEventsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for HealthServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.HealthService";
+    impl<T> tonic::server::NamedService for HealthServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod notification_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// For admins. Changes are audited, and are not jobs.
+    #[derive(Debug, Clone)]
+    pub struct NotificationServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl NotificationServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> NotificationServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> NotificationServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            NotificationServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn list_targets(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListTargetsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListTargetsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NotificationService/ListTargets",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NotificationService", "ListTargets"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn set_target(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetTargetRequest>,
+        ) -> std::result::Result<tonic::Response<super::TargetInfo>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NotificationService/SetTarget",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NotificationService", "SetTarget"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn remove_target(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TargetRequest>,
+        ) -> std::result::Result<tonic::Response<super::TargetInfo>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NotificationService/RemoveTarget",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.NotificationService", "RemoveTarget"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sends a test message once, and fails if the target does not accept it.
+        pub async fn test_target(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TargetRequest>,
+        ) -> std::result::Result<tonic::Response<super::TargetInfo>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NotificationService/TestTarget",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NotificationService", "TestTarget"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod notification_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with NotificationServiceServer.
+    pub trait NotificationService: std::marker::Send + std::marker::Sync + 'static {
+        fn list_targets(
+            &self,
+            request: tonic::Request<super::ListTargetsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListTargetsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        fn set_target(
+            &self,
+            request: tonic::Request<super::SetTargetRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::TargetInfo>, tonic::Status>> + std::marker::Send;
+        fn remove_target(
+            &self,
+            request: tonic::Request<super::TargetRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::TargetInfo>, tonic::Status>> + std::marker::Send;
+        /// Sends a test message once, and fails if the target does not accept it.
+        fn test_target(
+            &self,
+            request: tonic::Request<super::TargetRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::TargetInfo>, tonic::Status>> + std::marker::Send;
+    }
+    /// For admins. Changes are audited, and are not jobs.
+    #[derive(Debug)]
+    pub struct NotificationServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> NotificationServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for NotificationServiceServer<T>
+    where
+        T: NotificationService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.NotificationService/ListTargets" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListTargetsSvc<T: NotificationService>(pub Arc<T>);
+                    impl<
+                        T: NotificationService,
+                    > tonic::server::UnaryService<super::ListTargetsRequest>
+                    for ListTargetsSvc<T> {
+                        type Response = super::ListTargetsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListTargetsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NotificationService>::list_targets(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListTargetsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NotificationService/SetTarget" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetTargetSvc<T: NotificationService>(pub Arc<T>);
+                    impl<
+                        T: NotificationService,
+                    > tonic::server::UnaryService<super::SetTargetRequest>
+                    for SetTargetSvc<T> {
+                        type Response = super::TargetInfo;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetTargetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NotificationService>::set_target(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetTargetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NotificationService/RemoveTarget" => {
+                    #[allow(non_camel_case_types)]
+                    struct RemoveTargetSvc<T: NotificationService>(pub Arc<T>);
+                    impl<
+                        T: NotificationService,
+                    > tonic::server::UnaryService<super::TargetRequest>
+                    for RemoveTargetSvc<T> {
+                        type Response = super::TargetInfo;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TargetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NotificationService>::remove_target(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RemoveTargetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NotificationService/TestTarget" => {
+                    #[allow(non_camel_case_types)]
+                    struct TestTargetSvc<T: NotificationService>(pub Arc<T>);
+                    impl<
+                        T: NotificationService,
+                    > tonic::server::UnaryService<super::TargetRequest>
+                    for TestTargetSvc<T> {
+                        type Response = super::TargetInfo;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TargetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NotificationService>::test_target(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TestTargetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for NotificationServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.NotificationService";
+    impl<T> tonic::server::NamedService for NotificationServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunAgainRequest {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// For example node-add-pre.d; its end says which phase.
+    #[prost(string, tag = "2")]
+    pub directory: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub script: ::prost::alloc::string::String,
+    /// The job whose environment is wanted.
+    #[prost(uint64, tag = "4")]
+    pub job_id: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunAgainEvent {
+    #[prost(oneof = "run_again_event::Event", tags = "1, 2, 3")]
+    pub event: ::core::option::Option<run_again_event::Event>,
+}
+/// Nested message and enum types in `RunAgainEvent`.
+pub mod run_again_event {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Event {
+        /// The node is asked now.
+        #[prost(message, tag = "1")]
+        Begun(super::RunAgainBegun),
+        /// The script goes on; sent at least every 5 s.
+        #[prost(message, tag = "2")]
+        Going(super::RunAgainGoing),
+        #[prost(message, tag = "3")]
+        Done(super::RunAgainDone),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunAgainBegun {
+    /// For example INSTANCE_START(web1).
+    #[prost(string, tag = "1")]
+    pub job_summary: ::prost::alloc::string::String,
+    #[prost(enumeration = "HookPhase", tag = "2")]
+    pub phase: i32,
+    /// What the caller should know, for example that the node is none of the job's.
+    #[prost(string, repeated, tag = "3")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunAgainGoing {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunAgainDone {
+    #[prost(message, optional, tag = "1")]
+    pub script: ::core::option::Option<ScriptResult>,
+    #[prost(enumeration = "ScriptClass", tag = "2")]
+    pub class: i32,
+    /// What it would have meant for the job, in words.
+    #[prost(string, tag = "3")]
+    pub meaning: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListHookRunsRequest {
+    #[prost(string, optional, tag = "1")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// A pattern: SCRIPT or DIRECTORY/SCRIPT, with * and ?.
+    #[prost(string, optional, tag = "2")]
+    pub script: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only what should have gone otherwise.
+    #[prost(bool, tag = "3")]
+    pub failed: bool,
+    /// Only what began then or later, ms since 1970.
+    #[prost(uint64, optional, tag = "4")]
+    pub since_ms: ::core::option::Option<u64>,
+    /// Most rows; 0 for 100, at most 10000.
+    #[prost(uint32, tag = "5")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListHookRunsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub runs: ::prost::alloc::vec::Vec<HookRun>,
+    /// There may be more: why the search stopped, in words.
+    #[prost(string, optional, tag = "2")]
+    pub stopped: ::core::option::Option<::prost::alloc::string::String>,
+    /// What else the caller should know.
+    #[prost(string, repeated, tag = "3")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HookRun {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub time_ms: u64,
+    #[prost(string, tag = "3")]
+    pub op_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(enumeration = "HookPhase", tag = "5")]
+    pub phase: i32,
+    #[prost(string, tag = "6")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub directory: ::prost::alloc::string::String,
+    /// Unset where the node as a whole is meant.
+    #[prost(string, optional, tag = "8")]
+    pub script: ::core::option::Option<::prost::alloc::string::String>,
+    /// ok, warning, failed, killed, timeout, not begun, not executable, too much output, ended, lost, skipped, not reached.
+    #[prost(string, tag = "9")]
+    pub outcome: ::prost::alloc::string::String,
+    #[prost(string, tag = "10")]
+    pub detail: ::prost::alloc::string::String,
+    #[prost(uint64, optional, tag = "11")]
+    pub duration_ms: ::core::option::Option<u64>,
+    /// Whether the job was a dry run. The script itself ran.
+    #[prost(bool, tag = "12")]
+    pub dry_run: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListHookCasesRequest {
+    /// Only jobs with lower numbers: the one at which the last part ended.
+    #[prost(uint64, optional, tag = "1")]
+    pub before_job: ::core::option::Option<u64>,
+    /// Only this job.
+    #[prost(uint64, optional, tag = "2")]
+    pub job_id: ::core::option::Option<u64>,
+    /// Only jobs that were submitted then or later, ms since 1970.
+    #[prost(uint64, optional, tag = "3")]
+    pub since_ms: ::core::option::Option<u64>,
+    /// Only this directory, for example node-add-pre.d.
+    #[prost(string, optional, tag = "4")]
+    pub directory: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only what ran on this node.
+    #[prost(string, optional, tag = "5")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListHookCasesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub cases: ::prost::alloc::vec::Vec<HookCase>,
+    /// There may be more, of jobs with lower numbers than this.
+    #[prost(uint64, optional, tag = "2")]
+    pub next_before_job: ::core::option::Option<u64>,
+    /// With the last part: the files in GANETI_DATA_DIR, as they are now.
+    #[prost(map = "string, string", tag = "3")]
+    pub data: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ScriptClass {
+    Unspecified = 0,
+    Success = 1,
+    Warning = 2,
+    Error = 3,
+    Deferred = 4,
+}
+impl ScriptClass {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SCRIPT_CLASS_UNSPECIFIED",
+            Self::Success => "SCRIPT_CLASS_SUCCESS",
+            Self::Warning => "SCRIPT_CLASS_WARNING",
+            Self::Error => "SCRIPT_CLASS_ERROR",
+            Self::Deferred => "SCRIPT_CLASS_DEFERRED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SCRIPT_CLASS_UNSPECIFIED" => Some(Self::Unspecified),
+            "SCRIPT_CLASS_SUCCESS" => Some(Self::Success),
+            "SCRIPT_CLASS_WARNING" => Some(Self::Warning),
+            "SCRIPT_CLASS_ERROR" => Some(Self::Error),
+            "SCRIPT_CLASS_DEFERRED" => Some(Self::Deferred),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod hook_runs_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct HookRunsServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl HookRunsServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> HookRunsServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> HookRunsServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            HookRunsServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Runs one script on a node with the environment that was recorded with a job, for real. It is no part of that job. Ends
+        /// with the caller. The last event is the script's end; a job, a node or a script that is not there is NOT_FOUND, what
+        /// can't be run, and a node that gives no answer, FAILED_PRECONDITION.
+        pub async fn run_again(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RunAgainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RunAgainEvent>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HookRunsService/RunAgain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HookRunsService", "RunAgain"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// What scripts did for jobs, archived ones included; the newest job first.
+        pub async fn list_hook_runs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListHookRunsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListHookRunsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HookRunsService/ListHookRuns",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HookRunsService", "ListHookRuns"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// What hook directories were run with for jobs that are over, and what their scripts answered: all that is needed to run them
+        /// again elsewhere. The newest job first, in parts.
+        pub async fn list_hook_cases(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListHookCasesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListHookCasesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HookRunsService/ListHookCases",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HookRunsService", "ListHookCases"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Tries hook scripts on recorded cases in a copy of a node, one rehearsal at a time on each. Ends with the caller.
+        pub async fn rehearse(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::RehearseInput>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RehearseReport>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HookRunsService/Rehearse",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HookRunsService", "Rehearse"));
+            self.inner.streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod hook_runs_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with HookRunsServiceServer.
+    pub trait HookRunsService: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the RunAgain method.
+        type RunAgainStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RunAgainEvent, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Runs one script on a node with the environment that was recorded with a job, for real. It is no part of that job. Ends
+        /// with the caller. The last event is the script's end; a job, a node or a script that is not there is NOT_FOUND, what
+        /// can't be run, and a node that gives no answer, FAILED_PRECONDITION.
+        fn run_again(
+            &self,
+            request: tonic::Request<super::RunAgainRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RunAgainStream>, tonic::Status>> + std::marker::Send;
+        /// What scripts did for jobs, archived ones included; the newest job first.
+        fn list_hook_runs(
+            &self,
+            request: tonic::Request<super::ListHookRunsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListHookRunsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// What hook directories were run with for jobs that are over, and what their scripts answered: all that is needed to run them
+        /// again elsewhere. The newest job first, in parts.
+        fn list_hook_cases(
+            &self,
+            request: tonic::Request<super::ListHookCasesRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListHookCasesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Server streaming response type for the Rehearse method.
+        type RehearseStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RehearseReport, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Tries hook scripts on recorded cases in a copy of a node, one rehearsal at a time on each. Ends with the caller.
+        fn rehearse(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::RehearseInput>>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RehearseStream>, tonic::Status>> + std::marker::Send;
+    }
+    #[derive(Debug)]
+    pub struct HookRunsServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> HookRunsServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for HookRunsServiceServer<T>
+    where
+        T: HookRunsService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.HookRunsService/RunAgain" => {
+                    #[allow(non_camel_case_types)]
+                    struct RunAgainSvc<T: HookRunsService>(pub Arc<T>);
+                    impl<
+                        T: HookRunsService,
+                    > tonic::server::ServerStreamingService<super::RunAgainRequest>
+                    for RunAgainSvc<T> {
+                        type Response = super::RunAgainEvent;
+                        type ResponseStream = T::RunAgainStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RunAgainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HookRunsService>::run_again(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RunAgainSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HookRunsService/ListHookRuns" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListHookRunsSvc<T: HookRunsService>(pub Arc<T>);
+                    impl<
+                        T: HookRunsService,
+                    > tonic::server::UnaryService<super::ListHookRunsRequest>
+                    for ListHookRunsSvc<T> {
+                        type Response = super::ListHookRunsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListHookRunsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HookRunsService>::list_hook_runs(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListHookRunsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HookRunsService/ListHookCases" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListHookCasesSvc<T: HookRunsService>(pub Arc<T>);
+                    impl<
+                        T: HookRunsService,
+                    > tonic::server::UnaryService<super::ListHookCasesRequest>
+                    for ListHookCasesSvc<T> {
+                        type Response = super::ListHookCasesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListHookCasesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HookRunsService>::list_hook_cases(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListHookCasesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HookRunsService/Rehearse" => {
+                    #[allow(non_camel_case_types)]
+                    struct RehearseSvc<T: HookRunsService>(pub Arc<T>);
+                    impl<
+                        T: HookRunsService,
+                    > tonic::server::StreamingService<super::RehearseInput>
+                    for RehearseSvc<T> {
+                        type Response = super::RehearseReport;
+                        type ResponseStream = T::RehearseStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::RehearseInput>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HookRunsService>::rehearse(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RehearseSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for HookRunsServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.HookRunsService";
+    impl<T> tonic::server::NamedService for HookRunsServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetJobRequest {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListJobsRequest {
+    /// Only those that are not finished.
+    #[prost(bool, tag = "1")]
+    pub active: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListJobsResponse {
+    /// Without reports and log.
+    #[prost(message, repeated, tag = "1")]
+    pub jobs: ::prost::alloc::vec::Vec<Job>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FollowJobRequest {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// The job whose script follows (GANETI_JOB_ID); 0 for none. Refused where the job waits for that one.
+    #[prost(uint64, tag = "2")]
+    pub parent_job: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelJobRequest {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// Its scripts and calls are ended on all nodes, and it is not waited for.
+    #[prost(bool, tag = "2")]
+    pub kill: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelJobResponse {
+    /// In words, what the cancel did.
+    #[prost(string, tag = "1")]
+    pub message: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetryJobRequest {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetryJobResponse {
+    /// The effect of the request, in words.
+    #[prost(string, tag = "1")]
+    pub message: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveJobsRequest {
+    /// These jobs; one that can't be archived is named with the reason, and the others are.
+    #[prost(uint64, repeated, tag = "1")]
+    pub ids: ::prost::alloc::vec::Vec<u64>,
+    /// Instead of ids: all that were over so many milliseconds ago.
+    #[prost(uint64, optional, tag = "2")]
+    pub older_than_ms: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ArchiveJobsResponse {
+    #[prost(uint64, repeated, tag = "1")]
+    pub archived: ::prost::alloc::vec::Vec<u64>,
+    #[prost(message, repeated, tag = "2")]
+    pub kept: ::prost::alloc::vec::Vec<KeptJob>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptJob {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetQueueRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetQueueRequest {
+    #[prost(bool, optional, tag = "1")]
+    pub drained: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "2")]
+    pub paused: ::core::option::Option<bool>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueueInfo {
+    /// No job is taken.
+    #[prost(bool, tag = "1")]
+    pub drained: bool,
+    /// No job that waits starts.
+    #[prost(bool, tag = "2")]
+    pub paused: bool,
+    /// Jobs that wait, that have their locks, that hold locks though they are over, that are over.
+    #[prost(uint32, tag = "3")]
+    pub waiting: u32,
+    #[prost(uint32, tag = "4")]
+    pub running: u32,
+    #[prost(uint32, tag = "5")]
+    pub blocked: u32,
+    #[prost(uint32, tag = "6")]
+    pub ended: u32,
+    #[prost(uint64, tag = "7")]
+    pub archived: u64,
+    /// Bounds of waiting and running jobs.
+    #[prost(uint32, tag = "8")]
+    pub waiting_max: u32,
+    #[prost(uint32, tag = "9")]
+    pub running_max: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JobError {
+    #[prost(enumeration = "ErrorKind", tag = "1")]
+    pub kind: i32,
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    /// Every node and script that denied.
+    #[prost(message, repeated, tag = "3")]
+    pub objections: ::prost::alloc::vec::Vec<Objection>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Objection {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// Absent where the node as a whole failed.
+    #[prost(message, optional, tag = "2")]
+    pub script: ::core::option::Option<ScriptResult>,
+    #[prost(string, optional, tag = "3")]
+    pub reason: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NodeReport {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<HookResult>,
+    /// Set when the node was not reached (whole or in the middle).
+    #[prost(string, optional, tag = "3")]
+    pub not_reached: ::core::option::Option<::prost::alloc::string::String>,
+    /// The run's end is unknown.
+    #[prost(bool, tag = "4")]
+    pub lost: bool,
+    #[prost(uint64, tag = "5")]
+    pub duration_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogLine {
+    #[prost(uint64, tag = "1")]
+    pub time_ms: u64,
+    #[prost(enumeration = "LogLevel", tag = "2")]
+    pub level: i32,
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
+    /// Another line sums it up, as for each script that succeeded after the operation.
+    #[prost(bool, tag = "4")]
+    pub is_detail: bool,
+}
+/// Milliseconds spent in each part; absent for parts not reached.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Timings {
+    #[prost(uint64, optional, tag = "1")]
+    pub locks_ms: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "2")]
+    pub pre_ms: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "3")]
+    pub steps_ms: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "4")]
+    pub commit_ms: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "5")]
+    pub post_ms: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FailedUndo {
+    #[prost(string, tag = "1")]
+    pub step: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
+    /// The same was done since, or need not be done any more.
+    #[prost(bool, tag = "4")]
+    pub repaired: bool,
+    /// Always equals repaired, which had this name in release 5759b74.
+    #[prost(bool, tag = "5")]
+    pub made_good: bool,
+}
+/// The call of a killed job whose end its node has not confirmed; the job holds its locks until it does.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlockedCall {
+    #[prost(string, tag = "1")]
+    pub step: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub locks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Job {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(string, tag = "2")]
+    pub uuid: ::prost::alloc::string::String,
+    /// For example OP_INSTANCE_START.
+    #[prost(string, tag = "3")]
+    pub op_id: ::prost::alloc::string::String,
+    /// For example INSTANCE_START(web1).
+    #[prost(string, tag = "4")]
+    pub summary: ::prost::alloc::string::String,
+    #[prost(enumeration = "JobStatus", tag = "5")]
+    pub status: i32,
+    #[prost(message, optional, tag = "6")]
+    pub error: ::core::option::Option<JobError>,
+    #[prost(string, tag = "7")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(bool, tag = "9")]
+    pub dry_run: bool,
+    /// Milliseconds since 1970 by the master's clock.
+    #[prost(uint64, tag = "10")]
+    pub submitted_ms: u64,
+    #[prost(uint64, optional, tag = "11")]
+    pub started_ms: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "12")]
+    pub ended_ms: ::core::option::Option<u64>,
+    /// queued, locking, deferred, pre-hooks, steps, commit, cleanup, post-hooks, undo, done
+    #[prost(string, tag = "13")]
+    pub phase: ::prost::alloc::string::String,
+    /// What a waiting job waits for, in words, with the number of the job that it is.
+    #[prost(string, tag = "14")]
+    pub waiting_for: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "15")]
+    pub pre: ::prost::alloc::vec::Vec<NodeReport>,
+    #[prost(message, repeated, tag = "16")]
+    pub post: ::prost::alloc::vec::Vec<NodeReport>,
+    #[prost(message, repeated, tag = "17")]
+    pub log: ::prost::alloc::vec::Vec<LogLine>,
+    #[prost(message, optional, tag = "18")]
+    pub timings: ::core::option::Option<Timings>,
+    #[prost(message, repeated, tag = "19")]
+    pub failed_undos: ::prost::alloc::vec::Vec<FailedUndo>,
+    /// What the operation answers, for example a signed certificate (PEM).
+    #[prost(map = "string, string", tag = "20")]
+    pub result: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The environment and node sets computed for the hooks.
+    #[prost(map = "string, string", tag = "21")]
+    pub env: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(string, repeated, tag = "22")]
+    pub pre_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "23")]
+    pub post_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "24")]
+    pub operation: ::core::option::Option<Operation>,
+    /// It was ended by force.
+    #[prost(bool, tag = "25")]
+    pub killed: bool,
+    /// What it does is in the configuration, whatever became of it after.
+    #[prost(bool, tag = "26")]
+    pub committed: bool,
+    #[prost(message, optional, tag = "27")]
+    pub blocked: ::core::option::Option<BlockedCall>,
+    #[prost(message, repeated, tag = "28")]
+    pub depends: ::prost::alloc::vec::Vec<Dependency>,
+    #[prost(sint32, tag = "29")]
+    pub priority: i32,
+    /// The job whose script asked for it; 0 for none.
+    #[prost(uint64, tag = "30")]
+    pub parent_job: u64,
+    /// It left the list of jobs.
+    #[prost(bool, tag = "31")]
+    pub archived: bool,
+    /// Jobs that came to be with its commit, in order.
+    #[prost(uint64, repeated, tag = "32")]
+    pub child_jobs: ::prost::alloc::vec::Vec<u64>,
+    /// The operation in words, for example "start of web1".
+    #[prost(string, tag = "33")]
+    pub title: ::prost::alloc::string::String,
+    /// What a running job is doing, in words.
+    #[prost(string, tag = "34")]
+    pub doing: ::prost::alloc::string::String,
+    /// How far the scripts are that run at the moment.
+    #[prost(message, optional, tag = "35")]
+    pub hooks: ::core::option::Option<HooksGoing>,
+    /// What was asked for beyond the title, in words, for example "memory 512M, vcpus 2".
+    #[prost(string, tag = "36")]
+    pub parameters: ::prost::alloc::string::String,
+    /// The progress of the current step, if it reports any.
+    #[prost(message, optional, tag = "37")]
+    pub progress: ::core::option::Option<StepProgress>,
+    /// Set once a pre hook has deferred the job. While it waits, its status is WAITING and its phase "deferred".
+    #[prost(message, optional, tag = "38")]
+    pub deferral: ::core::option::Option<Deferral>,
+    /// Unset in jobs from before 0.3.0.
+    #[prost(message, optional, tag = "39")]
+    pub caller: ::core::option::Option<Caller>,
+    /// Empty for a job that concerns no instance.
+    #[prost(string, tag = "40")]
+    pub project: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Deferral {
+    /// The deferring scripts, their nodes, and the first line that each wrote.
+    #[prost(string, tag = "1")]
+    pub reason: ::prost::alloc::string::String,
+    /// Milliseconds since 1970: the first deferral, the next run of the hooks, and the time at which the job fails.
+    #[prost(uint64, tag = "2")]
+    pub since_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub retry_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub deadline_ms: u64,
+    /// The users who asked for a retry.
+    #[prost(string, repeated, tag = "5")]
+    pub retried_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HooksGoing {
+    #[prost(enumeration = "HookPhase", tag = "1")]
+    pub phase: i32,
+    #[prost(message, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeGoing>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NodeGoing {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// In the order in which they run; each ends before the next one begins.
+    #[prost(string, repeated, tag = "2")]
+    pub scripts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Without their output.
+    #[prost(message, repeated, tag = "3")]
+    pub ended: ::prost::alloc::vec::Vec<ScriptResult>,
+    /// The node has ended, or is not waited for any more.
+    #[prost(bool, tag = "4")]
+    pub over: bool,
+    /// For how long the present script has been running.
+    #[prost(uint64, tag = "5")]
+    pub running_ms: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JobEvent {
+    #[prost(oneof = "job_event::Event", tags = "1, 2, 3, 4, 5")]
+    pub event: ::core::option::Option<job_event::Event>,
+}
+/// Nested message and enum types in `JobEvent`.
+pub mod job_event {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Event {
+        #[prost(message, tag = "1")]
+        Log(super::LogLine),
+        /// A phase of hooks ended.
+        #[prost(message, tag = "2")]
+        Hooks(super::HooksSummary),
+        #[prost(enumeration = "super::JobStatus", tag = "3")]
+        Status(i32),
+        #[prost(message, tag = "4")]
+        Progress(super::StepProgress),
+        /// The job ended: the last event.
+        #[prost(message, tag = "5")]
+        Done(super::Job),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HooksSummary {
+    #[prost(enumeration = "HookPhase", tag = "1")]
+    pub phase: i32,
+    #[prost(uint32, tag = "2")]
+    pub nodes: u32,
+    #[prost(uint32, tag = "3")]
+    pub scripts: u32,
+    #[prost(uint64, tag = "4")]
+    pub duration_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StepProgress {
+    /// Step in words.
+    #[prost(string, tag = "1")]
+    pub step: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(uint32, optional, tag = "3")]
+    pub percent: ::core::option::Option<u32>,
+    /// Set while the step copies something.
+    #[prost(message, optional, tag = "4")]
+    pub copy: ::core::option::Option<CopyProgress>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListJobFiltersRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteJobFilterRequest {
+    #[prost(string, tag = "1")]
+    pub uuid: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JobFilterList {
+    #[prost(message, repeated, tag = "1")]
+    pub filters: ::prost::alloc::vec::Vec<JobFilter>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobFilter {
+    /// Chosen by the client.
+    #[prost(string, tag = "1")]
+    pub uuid: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub priority: u32,
+    /// A JSON list, as in docs/job-filters.md.
+    #[prost(string, tag = "3")]
+    pub predicates: ::prost::alloc::string::String,
+    /// ACCEPT, PAUSE, REJECT, CONTINUE, or for example RATE_LIMIT 2.
+    #[prost(string, tag = "4")]
+    pub action: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub reason: ::prost::alloc::string::String,
+    /// The master sets the remaining fields.
+    #[prost(uint64, tag = "6")]
+    pub watermark: u64,
+    #[prost(string, tag = "7")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "8")]
+    pub created_ms: u64,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum JobStatus {
+    Unspecified = 0,
+    Queued = 1,
+    Waiting = 2,
+    Running = 3,
+    Canceling = 4,
+    Canceled = 5,
+    Success = 6,
+    Error = 7,
+}
+impl JobStatus {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "JOB_STATUS_UNSPECIFIED",
+            Self::Queued => "JOB_STATUS_QUEUED",
+            Self::Waiting => "JOB_STATUS_WAITING",
+            Self::Running => "JOB_STATUS_RUNNING",
+            Self::Canceling => "JOB_STATUS_CANCELING",
+            Self::Canceled => "JOB_STATUS_CANCELED",
+            Self::Success => "JOB_STATUS_SUCCESS",
+            Self::Error => "JOB_STATUS_ERROR",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "JOB_STATUS_UNSPECIFIED" => Some(Self::Unspecified),
+            "JOB_STATUS_QUEUED" => Some(Self::Queued),
+            "JOB_STATUS_WAITING" => Some(Self::Waiting),
+            "JOB_STATUS_RUNNING" => Some(Self::Running),
+            "JOB_STATUS_CANCELING" => Some(Self::Canceling),
+            "JOB_STATUS_CANCELED" => Some(Self::Canceled),
+            "JOB_STATUS_SUCCESS" => Some(Self::Success),
+            "JOB_STATUS_ERROR" => Some(Self::Error),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ErrorKind {
+    Unspecified = 0,
+    /// Checks said no.
+    Refused = 1,
+    /// A pre script said no.
+    Denied = 2,
+    /// A step failed and what was done is undone.
+    Failed = 3,
+    /// Interrupted before the commit; undone.
+    Interrupted = 4,
+}
+impl ErrorKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ERROR_KIND_UNSPECIFIED",
+            Self::Refused => "ERROR_KIND_REFUSED",
+            Self::Denied => "ERROR_KIND_DENIED",
+            Self::Failed => "ERROR_KIND_FAILED",
+            Self::Interrupted => "ERROR_KIND_INTERRUPTED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ERROR_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "ERROR_KIND_REFUSED" => Some(Self::Refused),
+            "ERROR_KIND_DENIED" => Some(Self::Denied),
+            "ERROR_KIND_FAILED" => Some(Self::Failed),
+            "ERROR_KIND_INTERRUPTED" => Some(Self::Interrupted),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum LogLevel {
+    Unspecified = 0,
+    Debug = 1,
+    Info = 2,
+    Warning = 3,
+    Error = 4,
+}
+impl LogLevel {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "LOG_LEVEL_UNSPECIFIED",
+            Self::Debug => "LOG_LEVEL_DEBUG",
+            Self::Info => "LOG_LEVEL_INFO",
+            Self::Warning => "LOG_LEVEL_WARNING",
+            Self::Error => "LOG_LEVEL_ERROR",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "LOG_LEVEL_UNSPECIFIED" => Some(Self::Unspecified),
+            "LOG_LEVEL_DEBUG" => Some(Self::Debug),
+            "LOG_LEVEL_INFO" => Some(Self::Info),
+            "LOG_LEVEL_WARNING" => Some(Self::Warning),
+            "LOG_LEVEL_ERROR" => Some(Self::Error),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod job_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct JobServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl JobServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> JobServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> JobServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            JobServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn get_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetJobRequest>,
+        ) -> std::result::Result<tonic::Response<super::Job>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobService/GetJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobService", "GetJob"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn list_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListJobsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobService/ListJobs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobService", "ListJobs"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// What happened so far, then what happens, to the job's end; the last event holds the whole job.
+        pub async fn follow_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FollowJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::JobEvent>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobService/FollowJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobService", "FollowJob"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// At once for a queued or waiting job; a running one stops at its next safe point and undoes.
+        pub async fn cancel_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobService/CancelJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobService", "CancelJob"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Runs the pre hooks of a deferred job again now.
+        pub async fn retry_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RetryJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RetryJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobService/RetryJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobService", "RetryJob"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Jobs that are over leave the list; GetJob still finds them.
+        pub async fn archive_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ArchiveJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ArchiveJobsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobService/ArchiveJobs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobService", "ArchiveJobs"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn get_queue(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetQueueRequest>,
+        ) -> std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobService/GetQueue",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobService", "GetQueue"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Drains the queue (no job is taken) or pauses it (no job starts), or ends that.
+        pub async fn set_queue(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetQueueRequest>,
+        ) -> std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobService/SetQueue",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobService", "SetQueue"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod job_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with JobServiceServer.
+    pub trait JobService: std::marker::Send + std::marker::Sync + 'static {
+        fn get_job(
+            &self,
+            request: tonic::Request<super::GetJobRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::Job>, tonic::Status>> + std::marker::Send;
+        fn list_jobs(
+            &self,
+            request: tonic::Request<super::ListJobsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListJobsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Server streaming response type for the FollowJob method.
+        type FollowJobStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::JobEvent, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// What happened so far, then what happens, to the job's end; the last event holds the whole job.
+        fn follow_job(
+            &self,
+            request: tonic::Request<super::FollowJobRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::FollowJobStream>, tonic::Status>> + std::marker::Send;
+        /// At once for a queued or waiting job; a running one stops at its next safe point and undoes.
+        fn cancel_job(
+            &self,
+            request: tonic::Request<super::CancelJobRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::CancelJobResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Runs the pre hooks of a deferred job again now.
+        fn retry_job(
+            &self,
+            request: tonic::Request<super::RetryJobRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::RetryJobResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Jobs that are over leave the list; GetJob still finds them.
+        fn archive_jobs(
+            &self,
+            request: tonic::Request<super::ArchiveJobsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ArchiveJobsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        fn get_queue(
+            &self,
+            request: tonic::Request<super::GetQueueRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status>> + std::marker::Send;
+        /// Drains the queue (no job is taken) or pauses it (no job starts), or ends that.
+        fn set_queue(
+            &self,
+            request: tonic::Request<super::SetQueueRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::QueueInfo>, tonic::Status>> + std::marker::Send;
+    }
+    #[derive(Debug)]
+    pub struct JobServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> JobServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for JobServiceServer<T>
+    where
+        T: JobService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.JobService/GetJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetJobSvc<T: JobService>(pub Arc<T>);
+                    impl<T: JobService> tonic::server::UnaryService<super::GetJobRequest>
+                    for GetJobSvc<T> {
+                        type Response = super::Job;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::get_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetJobSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobService/ListJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListJobsSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::ListJobsRequest>
+                    for ListJobsSvc<T> {
+                        type Response = super::ListJobsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListJobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::list_jobs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListJobsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobService/FollowJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct FollowJobSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::ServerStreamingService<super::FollowJobRequest>
+                    for FollowJobSvc<T> {
+                        type Response = super::JobEvent;
+                        type ResponseStream = T::FollowJobStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FollowJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::follow_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FollowJobSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobService/CancelJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelJobSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::CancelJobRequest>
+                    for CancelJobSvc<T> {
+                        type Response = super::CancelJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::cancel_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CancelJobSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobService/RetryJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct RetryJobSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::RetryJobRequest>
+                    for RetryJobSvc<T> {
+                        type Response = super::RetryJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RetryJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::retry_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RetryJobSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobService/ArchiveJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct ArchiveJobsSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::ArchiveJobsRequest>
+                    for ArchiveJobsSvc<T> {
+                        type Response = super::ArchiveJobsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ArchiveJobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::archive_jobs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ArchiveJobsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobService/GetQueue" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetQueueSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::GetQueueRequest>
+                    for GetQueueSvc<T> {
+                        type Response = super::QueueInfo;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetQueueRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::get_queue(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetQueueSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobService/SetQueue" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetQueueSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::SetQueueRequest>
+                    for SetQueueSvc<T> {
+                        type Response = super::QueueInfo;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetQueueRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::set_queue(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetQueueSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for JobServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.JobService";
+    impl<T> tonic::server::NamedService for JobServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod job_filter_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Rules that accept, pause, reject or throttle jobs. Each call answers with all filters, in the order in which they are tried.
+    #[derive(Debug, Clone)]
+    pub struct JobFilterServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl JobFilterServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> JobFilterServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> JobFilterServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            JobFilterServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn list_job_filters(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListJobFiltersRequest>,
+        ) -> std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobFilterService/ListJobFilters",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobFilterService", "ListJobFilters"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Adds a filter, or replaces the one with its UUID.
+        pub async fn put_job_filter(
+            &mut self,
+            request: impl tonic::IntoRequest<super::JobFilter>,
+        ) -> std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobFilterService/PutJobFilter",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobFilterService", "PutJobFilter"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn delete_job_filter(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteJobFilterRequest>,
+        ) -> std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobFilterService/DeleteJobFilter",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.JobFilterService", "DeleteJobFilter"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod job_filter_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with JobFilterServiceServer.
+    pub trait JobFilterService: std::marker::Send + std::marker::Sync + 'static {
+        fn list_job_filters(
+            &self,
+            request: tonic::Request<super::ListJobFiltersRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>> + std::marker::Send;
+        /// Adds a filter, or replaces the one with its UUID.
+        fn put_job_filter(
+            &self,
+            request: tonic::Request<super::JobFilter>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>> + std::marker::Send;
+        fn delete_job_filter(
+            &self,
+            request: tonic::Request<super::DeleteJobFilterRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::JobFilterList>, tonic::Status>> + std::marker::Send;
+    }
+    /// Rules that accept, pause, reject or throttle jobs. Each call answers with all filters, in the order in which they are tried.
+    #[derive(Debug)]
+    pub struct JobFilterServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> JobFilterServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for JobFilterServiceServer<T>
+    where
+        T: JobFilterService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.JobFilterService/ListJobFilters" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListJobFiltersSvc<T: JobFilterService>(pub Arc<T>);
+                    impl<
+                        T: JobFilterService,
+                    > tonic::server::UnaryService<super::ListJobFiltersRequest>
+                    for ListJobFiltersSvc<T> {
+                        type Response = super::JobFilterList;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListJobFiltersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobFilterService>::list_job_filters(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListJobFiltersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobFilterService/PutJobFilter" => {
+                    #[allow(non_camel_case_types)]
+                    struct PutJobFilterSvc<T: JobFilterService>(pub Arc<T>);
+                    impl<
+                        T: JobFilterService,
+                    > tonic::server::UnaryService<super::JobFilter>
+                    for PutJobFilterSvc<T> {
+                        type Response = super::JobFilterList;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::JobFilter>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobFilterService>::put_job_filter(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PutJobFilterSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobFilterService/DeleteJobFilter" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteJobFilterSvc<T: JobFilterService>(pub Arc<T>);
+                    impl<
+                        T: JobFilterService,
+                    > tonic::server::UnaryService<super::DeleteJobFilterRequest>
+                    for DeleteJobFilterSvc<T> {
+                        type Response = super::JobFilterList;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteJobFilterRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobFilterService>::delete_job_filter(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteJobFilterSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for JobFilterServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.JobFilterService";
+    impl<T> tonic::server::NamedService for JobFilterServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupMessage {
+    /// The member that it is for: a uuid. A daemon that lost its disk comes back as another one.
+    #[prost(string, tag = "1")]
+    pub to: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub body: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyPart {
+    #[prost(oneof = "copy_part::Part", tags = "1, 2")]
+    pub part: ::core::option::Option<copy_part::Part>,
+}
+/// Nested message and enum types in `CopyPart`.
+pub mod copy_part {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Part {
+        /// The first part.
+        #[prost(message, tag = "1")]
+        Message(super::GroupMessage),
+        /// The file, in order.
+        #[prost(bytes, tag = "2")]
+        Data(::prost::alloc::vec::Vec<u8>),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InviteRequest {
+    #[prost(string, tag = "1")]
+    pub cluster_uuid: ::prost::alloc::string::String,
+    /// The daemon that is meant.
+    #[prost(string, tag = "2")]
+    pub member: ::prost::alloc::string::String,
+    /// SHA-256 of the public keys of those that it is to listen to.
+    #[prost(string, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InviteResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DismissRequest {
+    #[prost(string, tag = "1")]
+    pub member: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DismissResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeOverRequest {
+    /// If the candidates can't elect a master, and none that answers has newer changes, the daemon becomes the master alone. Without
+    /// this nothing changes.
+    #[prost(bool, tag = "1")]
+    pub no_voting: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeOverResponse {
+    /// The node on this host.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// The nodes whose daemons do not answer, if they are too many for an election; empty otherwise.
+    #[prost(string, repeated, tag = "2")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The node that has the newest configuration, if the candidates can't elect a master and this one lacks something.
+    #[prost(string, tag = "3")]
+    pub newer: ::prost::alloc::string::String,
+    /// The nodes whose daemons run an older release and do not vote for this one, if it can't be elected without them.
+    #[prost(string, repeated, tag = "4")]
+    pub outdated: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Generated client implementations.
+pub mod master_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The method names HandOver and TakeBack, of release 5759b74, must not be used again.
+    #[derive(Debug, Clone)]
+    pub struct MasterServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl MasterServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> MasterServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> MasterServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            MasterServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// A message of the protocol by which they agree.
+        pub async fn exchange(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GroupMessage>,
+        ) -> std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.MasterService/Exchange",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.MasterService", "Exchange"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// A whole copy of the configuration, for one that lacks more than the others' logs have.
+        pub async fn take_copy(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::CopyPart>,
+        ) -> std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.MasterService/TakeCopy",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.MasterService", "TakeCopy"));
+            self.inner.client_streaming(req, path, codec).await
+        }
+        /// A daemon that waits is to become one of them.
+        pub async fn invite(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InviteRequest>,
+        ) -> std::result::Result<tonic::Response<super::InviteResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.MasterService/Invite",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.MasterService", "Invite"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// A daemon is none of them any more: it forgets its copy, and waits.
+        pub async fn dismiss(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DismissRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DismissResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.MasterService/Dismiss",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.MasterService", "Dismiss"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// For people on the daemon's own host: whether the candidates can elect a master, and how this one continues if they can't.
+        pub async fn take_over(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TakeOverRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TakeOverResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.MasterService/TakeOver",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.MasterService", "TakeOver"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod master_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with MasterServiceServer.
+    pub trait MasterService: std::marker::Send + std::marker::Sync + 'static {
+        /// A message of the protocol by which they agree.
+        fn exchange(
+            &self,
+            request: tonic::Request<super::GroupMessage>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status>> + std::marker::Send;
+        /// A whole copy of the configuration, for one that lacks more than the others' logs have.
+        fn take_copy(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::CopyPart>>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::GroupMessage>, tonic::Status>> + std::marker::Send;
+        /// A daemon that waits is to become one of them.
+        fn invite(
+            &self,
+            request: tonic::Request<super::InviteRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::InviteResponse>, tonic::Status>> + std::marker::Send;
+        /// A daemon is none of them any more: it forgets its copy, and waits.
+        fn dismiss(
+            &self,
+            request: tonic::Request<super::DismissRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::DismissResponse>, tonic::Status>> + std::marker::Send;
+        /// For people on the daemon's own host: whether the candidates can elect a master, and how this one continues if they can't.
+        fn take_over(
+            &self,
+            request: tonic::Request<super::TakeOverRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::TakeOverResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    /// The method names HandOver and TakeBack, of release 5759b74, must not be used again.
+    #[derive(Debug)]
+    pub struct MasterServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> MasterServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for MasterServiceServer<T>
+    where
+        T: MasterService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.MasterService/Exchange" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExchangeSvc<T: MasterService>(pub Arc<T>);
+                    impl<
+                        T: MasterService,
+                    > tonic::server::UnaryService<super::GroupMessage>
+                    for ExchangeSvc<T> {
+                        type Response = super::GroupMessage;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GroupMessage>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MasterService>::exchange(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExchangeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.MasterService/TakeCopy" => {
+                    #[allow(non_camel_case_types)]
+                    struct TakeCopySvc<T: MasterService>(pub Arc<T>);
+                    impl<
+                        T: MasterService,
+                    > tonic::server::ClientStreamingService<super::CopyPart>
+                    for TakeCopySvc<T> {
+                        type Response = super::GroupMessage;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<tonic::Streaming<super::CopyPart>>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MasterService>::take_copy(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TakeCopySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.MasterService/Invite" => {
+                    #[allow(non_camel_case_types)]
+                    struct InviteSvc<T: MasterService>(pub Arc<T>);
+                    impl<
+                        T: MasterService,
+                    > tonic::server::UnaryService<super::InviteRequest>
+                    for InviteSvc<T> {
+                        type Response = super::InviteResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InviteRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MasterService>::invite(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InviteSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.MasterService/Dismiss" => {
+                    #[allow(non_camel_case_types)]
+                    struct DismissSvc<T: MasterService>(pub Arc<T>);
+                    impl<
+                        T: MasterService,
+                    > tonic::server::UnaryService<super::DismissRequest>
+                    for DismissSvc<T> {
+                        type Response = super::DismissResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DismissRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MasterService>::dismiss(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DismissSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.MasterService/TakeOver" => {
+                    #[allow(non_camel_case_types)]
+                    struct TakeOverSvc<T: MasterService>(pub Arc<T>);
+                    impl<
+                        T: MasterService,
+                    > tonic::server::UnaryService<super::TakeOverRequest>
+                    for TakeOverSvc<T> {
+                        type Response = super::TakeOverResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TakeOverRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MasterService>::take_over(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TakeOverSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for MasterServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.MasterService";
+    impl<T> tonic::server::NamedService for MasterServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListSchedulesRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListSchedulesResponse {
@@ -22015,6 +23461,22 @@ pub mod schedule_service_server {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SummarizeRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindInstancesRequest {
+    /// Words, of at most 200 bytes in all. Each must be part of the name, the notes, a tag or a configured IP address, in
+    /// either case. One of at least 8 bytes may be part of the UUID or a MAC address instead.
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindInstancesResponse {
+    /// At most 50, as in SummarizeInstances but with notes. Those whose name or IP address is the text come first.
+    #[prost(message, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<InstanceInfo>,
+    /// The number of all matches.
+    #[prost(uint64, tag = "2")]
+    pub total: u64,
+}
 /// A job must match every field that is set. Archived jobs are not searched.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FindJobsRequest {
@@ -22153,7 +23615,7 @@ pub mod summary_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// All nodes, without host facts, store replica and hook backlog. The state has only memory and disk space.
+        /// All nodes, without host facts, store replica and hook backlog. The state has only CPUs, memory and disk space.
         pub async fn summarize_nodes(
             &mut self,
             request: impl tonic::IntoRequest<super::SummarizeRequest>,
@@ -22176,6 +23638,30 @@ pub mod summary_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("muster.v1.SummaryService", "SummarizeNodes"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn find_instances(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindInstancesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindInstancesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.SummaryService/FindInstances",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.SummaryService", "FindInstances"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn find_jobs(
@@ -22249,12 +23735,19 @@ pub mod summary_service_server {
             tonic::Response<super::ListInstancesResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// All nodes, without host facts, store replica and hook backlog. The state has only memory and disk space.
+        /// All nodes, without host facts, store replica and hook backlog. The state has only CPUs, memory and disk space.
         fn summarize_nodes(
             &self,
             request: tonic::Request<super::SummarizeRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListNodesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        fn find_instances(
+            &self,
+            request: tonic::Request<super::FindInstancesRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::FindInstancesResponse>,
             tonic::Status,
         >> + std::marker::Send;
         fn find_jobs(
@@ -22426,6 +23919,51 @@ pub mod summary_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SummarizeNodesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.SummaryService/FindInstances" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindInstancesSvc<T: SummaryService>(pub Arc<T>);
+                    impl<
+                        T: SummaryService,
+                    > tonic::server::UnaryService<super::FindInstancesRequest>
+                    for FindInstancesSvc<T> {
+                        type Response = super::FindInstancesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FindInstancesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SummaryService>::find_instances(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindInstancesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

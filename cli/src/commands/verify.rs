@@ -166,7 +166,7 @@ fn finding(error: bool, object_type: &str, object: &str, text: String) -> Verify
         object: object.to_owned(),
         code: CODE.to_owned(),
         text,
-        script: None,
+        ..Default::default()
     }
 }
 

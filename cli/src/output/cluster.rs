@@ -291,7 +291,7 @@ mod tests {
             object: object.into(),
             code: "ENODEREACH".into(),
             text: text.into(),
-            script: None,
+            ..Default::default()
         };
         let findings =
             vec![finding("node1", "timeout"), finding("node2", "refused"), finding("node3", "timeout")];
@@ -313,7 +313,7 @@ checked 3 nodes and 0 instances: 3 errors, 0 warnings
             object: "node3".into(),
             code: code.into(),
             text: "connection refused".into(),
-            script: None,
+            ..Default::default()
         };
         let check = VerifyResponse {
             findings: vec![finding(true, "ENODEREACH"), finding(false, "WSKEW")],

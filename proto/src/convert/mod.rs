@@ -8,6 +8,7 @@ pub mod fields;
 mod ganeti;
 pub mod group;
 mod guest;
+pub mod health;
 pub mod hook_cases;
 mod hook_policy;
 pub mod hook_runs;

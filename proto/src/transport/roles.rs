@@ -231,6 +231,7 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.SummaryService/SummarizeInstances", TEAM_READER),
     ("/muster.v1.SummaryService/SummarizeNodes", Roles::READER),
     ("/muster.v1.SummaryService/FindJobs", TEAM_READER),
+    ("/muster.v1.SummaryService/FindInstances", TEAM_READER),
     ("/muster.v1.SummaryService/FindExports", TEAM_READER),
     ("/muster.v1.ScheduleService/ListSchedules", Roles::READER),
     ("/muster.v1.QueryService/GetMetrics", Roles::READER),
@@ -257,6 +258,14 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.AccessService/Logout", Roles::CLIENT),
     ("/muster.v1.AccessService/EndSessions", Roles::ADMIN),
     ("/muster.v1.AccessService/SearchAudit", Roles::ADMIN),
+    ("/muster.v1.HealthService/GetStatus", TEAM_READER),
+    ("/muster.v1.HealthService/WatchEvents", TEAM_READER),
+    ("/muster.v1.HealthService/AddSilence", Roles::OPERATOR),
+    ("/muster.v1.HealthService/RemoveSilence", Roles::OPERATOR),
+    ("/muster.v1.NotificationService/ListTargets", Roles::ADMIN),
+    ("/muster.v1.NotificationService/SetTarget", Roles::ADMIN),
+    ("/muster.v1.NotificationService/RemoveTarget", Roles::ADMIN),
+    ("/muster.v1.NotificationService/TestTarget", Roles::ADMIN),
     ("/muster.v1.LoginService/GetLoginMethods", Roles::READER),
     ("/muster.v1.LoginService/BeginOidcLogin", Roles::READER),
     ("/muster.v1.LoginService/Login", Roles::READER),
@@ -353,6 +362,12 @@ pub fn purpose(path: &str) -> Option<&'static str> {
         "HookRunsService/Rehearse" => "rehearsing hooks on nodes",
         "AccessService/EndSessions" => "ending a user's sessions",
         "AccessService/SearchAudit" => "reading the audit trail",
+        "HealthService/AddSilence" | "HealthService/RemoveSilence" => "changing silences",
+        "NotificationService/ListTargets" => "listing notification targets",
+        "NotificationService/SetTarget" | "NotificationService/RemoveTarget" => {
+            "changing notification targets"
+        }
+        "NotificationService/TestTarget" => "sending a test notification",
         _ => return None,
     })
 }

@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 118] = [
+const TABLE: [(&str, Callers); 127] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -42,6 +42,14 @@ const TABLE: [(&str, Callers); 118] = [
     ("/muster.v1.AccessService/Logout", READERS),
     ("/muster.v1.AccessService/EndSessions", ADMINS),
     ("/muster.v1.AccessService/SearchAudit", ADMINS),
+    ("/muster.v1.HealthService/GetStatus", READERS),
+    ("/muster.v1.HealthService/WatchEvents", READERS),
+    ("/muster.v1.HealthService/AddSilence", OPERATORS),
+    ("/muster.v1.HealthService/RemoveSilence", OPERATORS),
+    ("/muster.v1.NotificationService/ListTargets", ADMINS),
+    ("/muster.v1.NotificationService/SetTarget", ADMINS),
+    ("/muster.v1.NotificationService/RemoveTarget", ADMINS),
+    ("/muster.v1.NotificationService/TestTarget", ADMINS),
     ("/muster.v1.LoginService/GetLoginMethods", READERS),
     ("/muster.v1.LoginService/BeginOidcLogin", READERS),
     ("/muster.v1.LoginService/Login", READERS),
@@ -78,6 +86,7 @@ const TABLE: [(&str, Callers); 118] = [
     ("/muster.v1.SummaryService/SummarizeInstances", READERS),
     ("/muster.v1.SummaryService/SummarizeNodes", READERS),
     ("/muster.v1.SummaryService/FindJobs", READERS),
+    ("/muster.v1.SummaryService/FindInstances", READERS),
     ("/muster.v1.SummaryService/FindExports", READERS),
     ("/muster.v1.ScheduleService/ListSchedules", READERS),
     ("/muster.v1.QueryService/GetMetrics", READERS),

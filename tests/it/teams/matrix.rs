@@ -40,7 +40,8 @@ const RULES: [(Rule, &str); 7] = [
     (
         Rule::Listing,
         "GetCluster ListInstances ListExports ListNetworks ListGroups ListPools ListNodeOses \
-         ListTags WatchCluster SummarizeInstances FindJobs FindExports ListJobs",
+         ListTags WatchCluster SummarizeInstances FindInstances FindJobs FindExports ListJobs \
+         GetStatus WatchEvents",
     ),
     (Rule::Read, "GetJob FollowJob"),
     (Rule::Use, "Submit CancelJob RetryJob InstanceConsole InstanceScreen GetInstanceLog"),
@@ -57,7 +58,7 @@ const RULES: [(Rule, &str); 7] = [
          DiscardUpload SyncHookSet RunAgain ListHookCases Rehearse EndSessions SearchAudit \
          BeginOidcLogin Login ReportLogin Health ServerReflection MasterService \
          AgentService HookService NodeService HostShutdownService NodeImageService \
-         TransferService NodeCommandService",
+         TransferService NodeCommandService NotificationService AddSilence RemoveSilence",
     ),
 ];
 
