@@ -122,6 +122,8 @@ pub enum Command {
     Waiting(WaitingReply),
     /// Adds an entry to the audit trail.
     Audit(Ring, Box<Entry>, WriteReply),
+    /// Writes records and events in one commit, unless the cluster with this UUID was destroyed.
+    Record(Uuid, Batch, Vec<(Ring, Entry)>, WriteReply),
 }
 
 /// The actions that the shell performs after a flush, in order.
@@ -143,6 +145,8 @@ pub struct Released {
     /// Jobs that are in the archive now.
     pub archived: Vec<u64>,
     pub queue_rules: QueueRules,
+    /// The length of the event log.
+    pub log: Counts,
     replies: Vec<Box<dyn FnOnce() + Send>>,
 }
 
@@ -269,6 +273,13 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
                 self.audit_entries.push((ring, *entry));
                 self.released.replies.push(reply);
             }
+            Command::Record(cluster, batch, entries, reply) => {
+                if self.engine.cluster().is_some_and(|it| it.uuid == cluster) {
+                    self.writes.extend(batch);
+                    self.audit_entries.extend(entries);
+                }
+                self.released.replies.push(reply);
+            }
             Command::Waiting(reply) => {
                 let waiting = self.engine.jobs().filter(|job| !job.over());
                 let waiting = waiting.map(|job| (job.id(), self.engine.wait_reason(job.id()))).collect();
@@ -316,6 +327,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             now_ms: self.clock.now().wall_ms,
         };
         released.touched = config;
+        released.log = self.audit.clone();
         Ok(released)
     }
 

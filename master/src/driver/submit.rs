@@ -204,7 +204,9 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             self.requests.insert((submission.user.clone(), submission.request_id.clone()), id);
         }
         self.submitted = true;
-        self.input(Input::Submit(Box::new(submission)));
+        let output = self.engine.handle(Input::Submit(Box::new(submission)), self.clock.now());
+        self.log_submission(id);
+        self.take(output);
         Ok(id)
     }
 

@@ -22,6 +22,7 @@ use super::{
     QueueRules,
     hook_progress::{HookProgress, HookUpdate},
 };
+use crate::store::audit::Counts;
 
 /// Changes that a slow watcher may lag behind; then it is told that all may have changed.
 const CHANGES_MAX: usize = 1024;
@@ -94,6 +95,7 @@ pub struct View {
     backlog: RwLock<Backlog>,
     queue_rules: RwLock<QueueRules>,
     changes: Changes,
+    log: watch::Sender<Counts>,
 }
 
 #[derive(Debug, Default)]
@@ -105,6 +107,15 @@ struct Jobs {
 }
 
 impl View {
+    /// Follows the length of the event log.
+    pub fn log(&self) -> watch::Receiver<Counts> {
+        self.log.subscribe()
+    }
+
+    pub fn publish_log(&self, counts: &Counts) {
+        self.log.send_if_modified(|known| std::mem::replace(known, counts.clone()) != *counts);
+    }
+
     /// What was loaded.
     pub fn new(
         cluster: Option<Cluster>,

@@ -114,6 +114,7 @@ fn release(mut released: Released, master: &Arc<Master>, runtime: &Handle, effec
     master.term.handle.view.finish_jobs(std::mem::take(&mut released.finished));
     master.term.handle.view.forget_jobs(&released.archived);
     master.term.handle.view.publish_queue_rules(released.queue_rules.clone());
+    master.term.handle.view.publish_log(&released.log);
     released.reply();
     for effect in std::mem::take(&mut released.effects) {
         effects.perform(effect);

@@ -91,7 +91,8 @@ fn matches(wanted: &SearchAuditRequest, entry: &Entry) -> bool {
 }
 
 fn to_wire(entry: Entry) -> v1::AuditEntry {
-    let Entry { number, time_ms, caller, address, action, target, project, result, detail, job } = entry;
+    let Entry { number, time_ms, caller, address, action, target, project, result, detail, job, event: _ } =
+        entry;
     let caller = Some(caller.as_ref().map_or(v1::Caller { address, ..v1::Caller::default() }, Into::into));
     v1::AuditEntry { number, time_ms, caller, action, target, project, result, detail, job }
 }

@@ -235,3 +235,39 @@ fn failed_logins_overwrite_only_each_other_in_the_audit_trail() {
     assert!(numbers.eq((53..=10_053).rev().chain([2, 1])));
     assert_eq!([store.archived_count(), counts.stored()], [10_003; 2]);
 }
+
+#[test]
+fn events_are_merged_in_order_and_expire_by_ring() {
+    use audit::{Counts, Entry, Ring};
+    use event_log::{Cursor, EventLog};
+
+    let folder = tempfile::tempdir().unwrap();
+    let (path, mut store) = new_file(folder.path());
+    let mut counts = Counts::default();
+    for (ring, count) in [
+        (Ring::Problems, 1),
+        (Ring::Masters, 1_000),
+        (Ring::Actions, 1),
+        (Ring::Problems, 1),
+        (Ring::Masters, 5),
+    ] {
+        let mut batch = Batch::default();
+        counts.append(&mut batch, 1, vec![(ring, Entry::default()); count]);
+        store.commit(&batch).unwrap();
+    }
+    let log = EventLog::open(&path).unwrap();
+    let after = |rings: &[Ring], cursor: &str| {
+        let cursor: Cursor = cursor.parse().unwrap();
+        assert_eq!(log.diverges(cursor).unwrap(), None);
+        let (entries, expired) = log.after(rings, cursor, 3).unwrap();
+        (Vec::from_iter(entries.iter().map(|it| it.number)), expired)
+    };
+    assert_eq!(after(&Ring::EVENTS, "0"), (vec![1, 7, 8], true));
+    assert_eq!(after(&Ring::EVENTS, "5-1"), (vec![7, 8, 9], true));
+    assert_eq!(after(&Ring::EVENTS, "7-1"), (vec![8, 9, 10], false));
+    assert_eq!(after(&Ring::EVENTS, "1000-1"), (vec![1001, 1003, 1004], false));
+    assert_eq!(after(&[Ring::Problems], "0"), (vec![1, 1003], false));
+    assert_eq!(log.tail(&Ring::EVENTS, 0, |_| true).unwrap().to_string(), "1008-1");
+    assert_eq!(log.tail(&Ring::EVENTS, 9, |it| it.number == 1003).unwrap().to_string(), "1001-1");
+    assert_eq!(store.archived_count(), counts.stored());
+}

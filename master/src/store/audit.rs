@@ -1,26 +1,35 @@
-//! The audit trail: rings of records in the archive, which no start reads.
+//! The log behind the audit trail and the event stream: rings of records in the archive, which no start reads.
 //!
 //! A ring overwrites only its own oldest entries, so failed logins and refusals cannot push out what was done.
+
+use std::ops::Range;
 
 use muster_core::access::Caller;
 use serde::{Deserialize, Serialize};
 
-use super::{Batch, Reader, StoreError, decode, encode, keys};
+use super::{Batch, Reader, StoreError, decode, encode, event::Event, keys};
 
 /// The longest text in an entry.
 const TEXT_CHARS_MAX: usize = 500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ring {
+    /// The ends of jobs, which are both audited and events.
     Jobs,
     /// Logins, consoles, cancellations, and other actions that are not jobs.
     Actions,
     Refusals,
     FailedLogins,
+    Submissions,
+    Problems,
+    Guests,
+    Masters,
 }
 
 impl Ring {
-    const ALL: [Self; 4] = [Self::Jobs, Self::Actions, Self::Refusals, Self::FailedLogins];
+    const AUDITED: [Self; 4] = [Self::Jobs, Self::Actions, Self::Refusals, Self::FailedLogins];
+    pub const EVENTS: [Self; 5] =
+        [Self::Jobs, Self::Submissions, Self::Problems, Self::Guests, Self::Masters];
 
     /// Returns its index and its capacity. Both are part of the store's format.
     fn layout(self) -> (usize, u64) {
@@ -29,7 +38,17 @@ impl Ring {
             Self::Actions => (1, 50_000),
             Self::Refusals => (2, 10_000),
             Self::FailedLogins => (3, 10_000),
+            Self::Submissions => (4, 50_000),
+            Self::Problems => (5, 20_000),
+            Self::Guests => (6, 100_000),
+            Self::Masters => (7, 1_000),
         }
+    }
+
+    /// Reads the entry at a position, or a later one that has overwritten it.
+    pub(super) fn read(self, store: &Reader, position: u64) -> Result<Option<Entry>, StoreError> {
+        let key = self.key(position);
+        Ok(store.archived(&key)?.map(|text| decode(&key, &text)).transpose()?)
     }
 
     fn key(self, position: u64) -> String {
@@ -52,16 +71,30 @@ pub struct Entry {
     pub result: String,
     pub detail: String,
     pub job: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub event: Option<Event>,
 }
 
 /// The number of entries that each ring has received.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counts([u64; 4]);
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts(Vec<u64>);
 
 impl Counts {
     /// Returns how many records of the archive are entries.
-    pub fn stored(self) -> u64 {
-        Ring::ALL.map(Ring::layout).into_iter().map(|(index, capacity)| self.0[index].min(capacity)).sum()
+    pub fn stored(&self) -> u64 {
+        let all = Ring::EVENTS.into_iter().filter(|ring| !Ring::AUDITED.contains(ring)).chain(Ring::AUDITED);
+        all.map(|ring| self.kept(ring)).map(|kept| kept.end - kept.start).sum()
+    }
+
+    /// Returns the positions of a ring that are not overwritten.
+    pub fn kept(&self, ring: Ring) -> Range<u64> {
+        let (index, capacity) = ring.layout();
+        let count = self.0.get(index).copied().unwrap_or(0);
+        count.saturating_sub(capacity)..count
+    }
+
+    pub(super) fn read(store: &Reader) -> Result<Self, StoreError> {
+        Ok(store.record(keys::AUDIT)?.map(|text| decode(keys::AUDIT, &text)).transpose()?.unwrap_or_default())
     }
 
     /// Numbers the entries, and adds their records to a batch.
@@ -70,7 +103,9 @@ impl Counts {
             return;
         }
         for (ring, mut entry) in entries {
-            let count = &mut self.0[ring.layout().0];
+            let index = ring.layout().0;
+            self.0.resize(self.0.len().max(index + 1), 0);
+            let count = &mut self.0[index];
             let key = ring.key(*count);
             *count += 1;
             for text in [&mut entry.target, &mut entry.detail] {
@@ -86,7 +121,7 @@ impl Counts {
     }
 }
 
-/// A cursor over all rings, from the newest entry backwards.
+/// A cursor over the audited rings, from the newest entry backwards.
 pub struct Trail<'a> {
     store: &'a Reader,
     counts: Counts,
@@ -96,10 +131,13 @@ pub struct Trail<'a> {
 
 impl<'a> Trail<'a> {
     pub fn open(store: &'a Reader) -> Result<Self, StoreError> {
-        let counts = store.record(keys::AUDIT)?.map(|text| decode(keys::AUDIT, &text)).transpose()?;
-        let mut trail = Trail { store, counts: counts.unwrap_or_default(), heads: Vec::new() };
-        for ring in Ring::ALL {
-            trail.load_before(ring, trail.counts.0[ring.layout().0], u64::MAX)?;
+        Self::over(store, &Ring::AUDITED)
+    }
+
+    pub(super) fn over(store: &'a Reader, rings: &[Ring]) -> Result<Self, StoreError> {
+        let mut trail = Trail { store, counts: Counts::read(store)?, heads: Vec::new() };
+        for &ring in rings {
+            trail.load_before(ring, trail.counts.kept(ring).end, u64::MAX)?;
         }
         Ok(trail)
     }
@@ -113,8 +151,7 @@ impl<'a> Trail<'a> {
 
     fn load_before(&mut self, ring: Ring, position: u64, number: u64) -> Result<(), StoreError> {
         let Some(position) = position.checked_sub(1) else { return Ok(()) };
-        let key = ring.key(position);
-        let entry: Option<Entry> = self.store.archived(&key)?.map(|text| decode(&key, &text)).transpose()?;
+        let entry = ring.read(self.store, position)?;
         // A higher number means that the ring has wrapped around.
         self.heads.extend(entry.filter(|it| it.number < number).map(|entry| (ring, position, entry)));
         Ok(())

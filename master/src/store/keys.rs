@@ -186,3 +186,12 @@ pub fn access(key: &Key) -> String {
         Key::Oidc => format!("{ACCESS}oidc"),
     }
 }
+
+/// Open problems, by their keys.
+pub const PROBLEM: &str = "problem/";
+pub const SILENCES: &str = "silences";
+/// The last event of each guest, by its instance's UUID.
+pub const GUEST_STATUS: &str = "guest_status/";
+pub const TARGETS: &str = "notification_targets";
+/// Each target's position in the ring of problem events.
+pub const DELIVERED: &str = "notification_positions";

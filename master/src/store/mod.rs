@@ -17,6 +17,8 @@ pub mod audit;
 mod backlog;
 mod batch;
 mod cluster;
+pub mod event;
+pub mod event_log;
 mod files;
 mod format;
 mod history;

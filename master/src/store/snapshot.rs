@@ -100,6 +100,7 @@ pub(super) fn examine(path: &Path) -> Result<Contents, StoreError> {
     tables::check_archive(&connection, path, &meta)?;
     let listed = u64::try_from(with_prefix(&records, keys::FINISHED).count()).unwrap_or(u64::MAX);
     let audit = records.get(keys::AUDIT).map(|text| super::decode(keys::AUDIT, text)).transpose()?;
-    let archived = meta.archived.saturating_sub(listed + audit.map_or(0, super::audit::Counts::stored));
+    let archived =
+        meta.archived.saturating_sub(listed + audit.as_ref().map_or(0, super::audit::Counts::stored));
     Ok(Contents { format: meta.format, commits: meta.commits, records, archived })
 }

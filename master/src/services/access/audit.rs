@@ -109,7 +109,9 @@ async fn write(handle: ClusterHandle, ring: Ring, mut entry: Entry) {
     let skipped = match ring {
         Ring::Refusals => lock(&REFUSALS).take(Instant::now()),
         Ring::FailedLogins => lock(&FAILED_LOGINS).take(Instant::now()),
-        Ring::Jobs | Ring::Actions => Some(0),
+        Ring::Jobs | Ring::Actions | Ring::Submissions | Ring::Problems | Ring::Guests | Ring::Masters => {
+            Some(0)
+        }
     };
     match skipped {
         None => return,
@@ -122,7 +124,9 @@ async fn write(handle: ClusterHandle, ring: Ring, mut entry: Entry) {
         .map_or_else(|| entry.address.clone(), |it| format!("{} at {}", it.subject(), it.address));
     let (action, object, result) = (&entry.action, &entry.target, &entry.result);
     match ring {
-        Ring::Jobs | Ring::Actions => tracing::info!(caller, action, object, result, "audited a request"),
+        Ring::Jobs | Ring::Actions | Ring::Submissions | Ring::Problems | Ring::Guests | Ring::Masters => {
+            tracing::info!(caller, action, object, result, "audited a request")
+        }
         Ring::Refusals | Ring::FailedLogins => muster_host::log_refusal(|| {
             tracing::info!(caller, action, object, reason = entry.detail, "request refused")
         }),
