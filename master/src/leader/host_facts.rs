@@ -75,7 +75,7 @@ struct State {
     /// The same for placement, in a form that is cheap to copy and to compare.
     hosts: SharedMap<NodeName, Arc<Host>>,
     /// The space in added pools. It is not in `hosts`, whose every change rebuilds the placement model.
-    spaces: BTreeMap<NodeName, BTreeMap<PoolName, Option<v1::DiskSpace>>>,
+    reports: BTreeMap<NodeName, BTreeMap<PoolName, v1::PoolReport>>,
     /// The encoded form of each host's `cpu`.
     cpus: BTreeMap<NodeName, Vec<u8>>,
     /// Nodes whose record is to be written.
@@ -157,12 +157,18 @@ impl HostFactsStore {
 
     /// Returns the space that a node last reported for a pool.
     pub fn space(&self, node: &NodeName, pool: &PoolName) -> Option<v1::DiskSpace> {
-        *self.state().spaces.get(node)?.get(pool)?
+        let space = self.report(node, pool)?.space?;
+        Some(v1::DiskSpace { total_mib: space.capacity_mib, free_mib: space.free_mib })
     }
 
-    pub fn set_space(&self, node: &NodeName, pool: &PoolName, space: Option<&v1::PoolSpace>) {
-        let space = space.map(|it| v1::DiskSpace { total_mib: it.capacity_mib, free_mib: it.free_mib });
-        self.state().spaces.entry(node.clone()).or_default().insert(pool.clone(), space);
+    /// Returns a node's last report on a pool, without volumes.
+    pub fn report(&self, node: &NodeName, pool: &PoolName) -> Option<v1::PoolReport> {
+        self.state().reports.get(node)?.get(pool).cloned()
+    }
+
+    pub fn set_report(&self, node: &NodeName, pool: &PoolName, report: &v1::PoolReport) {
+        let report = v1::PoolReport { volumes: Vec::new(), ..report.clone() };
+        self.state().reports.entry(node.clone()).or_default().insert(pool.clone(), report);
     }
 
     /// Notes a node's report on a pool.
@@ -251,7 +257,7 @@ impl HostFactsStore {
             state.unwritten.remove(name);
             state.changes.remove(name);
             state.hosts.remove(name);
-            state.spaces.remove(name);
+            state.reports.remove(name);
             state.cpus.remove(name);
             state.kept.remove(name).map(|_| keys::host_facts(name))
         };

@@ -65,7 +65,7 @@ pub(crate) async fn query(
             is_full: space.is_some_and(|it| it.full.is_some()),
             problem: report.problem.clone(),
         };
-        term.host_facts.set_space(node, &pool.name, space);
+        term.host_facts.set_report(node, &pool.name, &report);
         term.host_facts.set_pool(node, &pool.name, state);
     }
     report

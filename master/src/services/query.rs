@@ -2,8 +2,6 @@
 
 mod agents;
 pub(super) mod disk_space;
-pub(super) mod reports;
-mod running;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -21,18 +19,20 @@ use muster_proto::{
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
-pub(super) use self::{reports::bounded_restart, running::RunningGuests};
 use super::{access::Call, console, explain, groups, oses, reduced, verify, watch};
 use crate::{
     candidate::CopyState,
     leader::{
         cluster_handle::ClusterHandle,
+        guest_reports::{self as reports, bounded_restart},
         master::Master,
         mirrors::{ObservedMirrors, degraded, mirror_of},
         recovery::Readiness,
         roll,
+        running_guests::RunningGuests,
         state::LeaderState,
     },
+    nodes::load,
     nodes::{NodeClient, inactive_scripts::unused_directories},
 };
 
@@ -334,14 +334,17 @@ impl Queries {
     }
 }
 
-/// Describes a node's configuration, limits and reachability.
+/// Describes a node's configuration, limits, load and reachability.
 pub(super) fn node_without_reports(
     term: &LeaderState,
     cluster: &Cluster,
     index: &InstancesByNode<'_>,
     node: &Node,
 ) -> v1::NodeInfo {
+    let report = load::current_report(&term.handle.nodes, node);
     v1::NodeInfo {
+        load: report.as_ref().and_then(|state| state.load),
+        starvation: report.as_deref().map(load::starvation).unwrap_or_default(),
         commit_limit: limits_of(cluster, &node.name, term.host_facts.host(&node.name).as_deref())
             .map(Into::into),
         incompatible: term.handle.nodes.is_incompatible(&node.name),

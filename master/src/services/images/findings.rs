@@ -2,16 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::{model::Cluster, names::NodeName, ops::Op, verify::VerifyCode};
+use muster_core::{model::Cluster, names::NodeName, ops::Op, problems::Finding, verify::VerifyCode};
 use muster_proto::v1;
 
 use crate::{leader::cluster_handle::ClusterHandle, services::oses::node_oses};
 
 /// Asks the nodes that were reached for their images, and compares these with the configuration.
-pub(crate) async fn image_findings(
-    handle: &ClusterHandle,
-    reached: &BTreeSet<NodeName>,
-) -> Vec<v1::VerifyFinding> {
+pub(crate) async fn image_findings(handle: &ClusterHandle, reached: &BTreeSet<NodeName>) -> Vec<Finding> {
     let is_changing = || {
         let changes_images = |op: &Op| op.properties().changes_images;
         handle.view.jobs().iter().any(|view| changes_images(&view.job.submission.op) && view.job.alive())
@@ -26,14 +23,10 @@ pub(crate) async fn image_findings(
     compare(&before, &nodes)
 }
 
-fn compare(cluster: &Cluster, nodes: &[v1::NodeOses]) -> Vec<v1::VerifyFinding> {
-    let finding = |error, object_type: &str, object: &str, code: VerifyCode, text| v1::VerifyFinding {
+fn compare(cluster: &Cluster, nodes: &[v1::NodeOses]) -> Vec<Finding> {
+    let finding = |error, object_type: &str, object: &str, code: VerifyCode, text| Finding {
         error,
-        object_type: object_type.to_owned(),
-        object: object.to_owned(),
-        code: code.as_str().to_owned(),
-        text,
-        script: None,
+        ..Finding::warning(object_type, object.to_owned(), code, text)
     };
     let mut findings = Vec::new();
     let mut known = BTreeSet::new();
@@ -76,7 +69,11 @@ mod tests {
                 image_uuids: vec![uuid.to_owned()],
                 ..Default::default()
             };
-            Vec::from_iter(compare(&cluster, &[node]).into_iter().map(|found| (found.code, found.error)))
+            Vec::from_iter(
+                compare(&cluster, &[node])
+                    .into_iter()
+                    .map(|found| (found.code.as_str().to_owned(), found.error)),
+            )
         };
         assert_eq!(found(&examples::image().uuid.to_string()), []);
         assert_eq!(found("other"), [("ECLUSTERIMAGE".to_owned(), true), ("ENODEORPHAN".to_owned(), false)]);

@@ -7,7 +7,7 @@ use muster_core::{model::Instance, names::NodeName};
 use muster_proto::v1::{AgentReport, GuestInterface};
 use uuid::Uuid;
 
-use super::reports::printable;
+use crate::leader::guest_reports::printable;
 use crate::nodes::NodeRegistry;
 
 /// The limits that node.proto states.

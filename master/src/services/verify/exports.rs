@@ -3,37 +3,23 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
-use muster_core::{
-    model::{Cluster, Export},
-    names::NodeName,
-    verify::VerifyCode,
-};
+use muster_core::{model::Cluster, names::NodeName, verify::VerifyCode};
 
-use super::{
-    busy::Busy,
-    findings::{Findings, listed},
-};
 use crate::{
     leader::{
         backups::{Inventory, inventory, records},
+        checks::{
+            Busy, Findings,
+            exports::{NAMED_MAX, described, missing_exports},
+            listed,
+        },
         cluster_handle::ClusterHandle,
     },
     nodes::CallError,
 };
 
-/// A wiped node lacks thousands of generations, and a finding is one line.
-const NAMED_MAX: usize = 20;
-
 /// The inventories of the nodes that have exports, or should have.
 pub(super) struct ExportReports(Vec<(NodeName, Result<Inventory, CallError>)>);
-
-fn described<'a>(cause: &str, mut exports: impl Iterator<Item = &'a Export>) -> Option<String> {
-    let text = listed(cause, exports.by_ref().take(NAMED_MAX).map(Export::describe))?;
-    Some(match exports.count() {
-        0 => text,
-        more => format!("{text} and {more} more"),
-    })
-}
 
 fn directories(handle: &ClusterHandle, node: &NodeName) -> Vec<String> {
     handle.nodes.state(node).map(|(state, _)| state.exports.clone()).unwrap_or_default()
@@ -79,10 +65,7 @@ impl ExportReports {
                     continue;
                 }
             };
-            if let Some(text) = described("missing exports", missing.iter()) {
-                let text = format!("{text}; bring their files back, or run gnt-cluster reconcile");
-                findings.error("node", node, VerifyCode::NodeExport, text);
-            }
+            missing_exports(node, missing.iter(), findings);
             let settled = unlisted.iter().filter(|it| !busy.has_file(&it.uuid.to_string()));
             if let Some(text) = described("exports that the configuration does not list", settled) {
                 findings.error(

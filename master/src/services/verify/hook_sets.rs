@@ -2,8 +2,7 @@
 
 use muster_core::{model::Cluster, verify::VerifyCode};
 
-use super::findings::Findings;
-use crate::leader::hookset;
+use crate::leader::{checks::Findings, hookset};
 
 /// Nodes that do not use the set that they should; one that is not reached is a finding already, and of one that was being
 /// brought a set nothing can be said.

@@ -12,18 +12,13 @@ use muster_core::{
 use muster_proto::v1;
 use uuid::Uuid;
 
-use super::{
-    busy::Busy,
-    findings::{Findings, listed},
-};
 use crate::leader::{
+    checks::{Busy, Findings, listed, pool_health},
     pools::{self, Detail},
     state::LeaderState,
 };
 
 const MIB: u64 = 1024 * 1024;
-/// A thinly provisioned pool with less free space is reported.
-const FREE_PERCENT_MIN: u64 = 5;
 
 /// A volume that must exist.
 struct Expected<'a> {
@@ -141,7 +136,7 @@ impl<'a> PoolReports<'a> {
             .flat_map(|instance| instance.owned_volumes());
         let known = BTreeSet::from_iter(volumes.map(|(_, volume)| volume.id().to_string()));
         for answer in &self.0 {
-            answer.health(findings);
+            pool_health(&answer.pool.name, &answer.report, answer.is_needed, findings);
             if answer.report.problem.is_none() {
                 answer.missing(busy, findings);
                 answer.orphans(&known, busy, findings);
@@ -151,33 +146,6 @@ impl<'a> PoolReports<'a> {
 }
 
 impl Answer<'_> {
-    fn health(&self, findings: &mut Findings) {
-        let (name, report) = (&self.pool.name, &self.report);
-        if let Some(problem) = &report.problem {
-            let add = if self.is_needed { Findings::error } else { Findings::warning };
-            add(
-                findings,
-                "node",
-                &report.node,
-                VerifyCode::NodeStorage,
-                format!("cannot use pool {name}: {problem}"),
-            );
-        }
-        let space = report.space.as_ref().filter(|_| !name.is_built_in()).and_then(|space| {
-            let is_low = space.thin && space.free_mib < space.total_mib / 100 * FREE_PERCENT_MIN;
-            let full = space.full.as_ref().map(|why| format!("it takes no new volumes: {why}"));
-            full.or_else(|| is_low.then(|| format!("less than {FREE_PERCENT_MIN} % of its space is free")))
-        });
-        for warning in report.warnings.iter().chain(&space) {
-            findings.warning(
-                "node",
-                &report.node,
-                VerifyCode::NodeStorage,
-                format!("pool {name}: {warning}"),
-            );
-        }
-    }
-
     fn missing(&self, busy: &Busy, findings: &mut Findings) {
         let (name, node) = (&self.pool.name, &self.report.node);
         let found =

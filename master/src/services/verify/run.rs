@@ -2,35 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::{model::InstancesByNode, verify::VerifyCode};
-use muster_host::wall_clock_ms;
-use muster_proto::{convert::host::task_states, v1};
+use muster_proto::v1;
 use tonic::Status;
 
 use super::{
-    backlog::backlog_findings,
-    backups::backup_findings,
-    busy::Busy,
-    capacity::capacity_findings,
-    cluster::{advice, cluster_findings},
-    exports::ExportReports,
-    findings::Findings,
-    guest_advice::guest_advice,
-    hook_sets::hook_set_findings,
-    hooks::hooks_findings,
-    host_failures::host_failure_findings,
-    instances::instance_findings,
-    nodes::node_findings,
-    pools::PoolReports,
-    recovery::{restart_advice, watcher_findings},
-    tasks::task_findings,
+    exports::ExportReports, hook_sets::hook_set_findings, hooks::hooks_findings, pools::PoolReports,
 };
 use crate::{
-    leader::{hookset, state::LeaderState},
-    services::{
-        images::image_findings,
-        query::{RunningGuests, node_hooks},
+    leader::{
+        checks::{Busy, advice, check},
+        hookset,
+        running_guests::RunningGuests,
+        state::LeaderState,
     },
+    services::{images::image_findings, query::node_hooks},
 };
 
 /// Checks everything; asks all nodes, one wait in all.
@@ -60,37 +45,19 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
         finished.extend(term.handle.finished_job(id).await?);
     }
     let busy = busy.end(&term.handle.view, finished, &before, &cluster);
-    let mut findings = Findings::default();
-    cluster_findings(term, &cluster, &mut findings);
-    task_findings(&cluster.master, "master", &task_states(), &mut findings);
-    watcher_findings(&cluster, term.watcher.paused_for(), &mut findings);
-    host_failure_findings(term, &cluster, &mut findings);
-    backup_findings(term, &cluster, &mut findings);
+    let running = RunningGuests::new(&term.handle, &cluster);
+    let mut findings = check(term, &cluster, &running, &busy, |node| names.contains(node));
     hook_set_findings(&cluster, &sets, &mut findings);
-    backlog_findings(&term.handle.view.backlog(), wall_clock_ms(), &mut findings);
-    for node in cluster.nodes.values().filter(|node| node.offline && node.mode().is_none()) {
-        let text = "is marked offline: it is not checked, and its hooks are not run".to_owned();
-        findings.warning("node", &node.name, VerifyCode::NodeOffline, text);
-    }
-    capacity_findings(&cluster, &term.hosts(), &mut findings);
-    let online = cluster.nodes.values().filter(|node| names.contains(&node.name) && !node.offline);
-    let index = InstancesByNode::new(&cluster);
-    for node in online {
-        node_findings(term, &cluster, node, index.on(&node.name), &busy, &mut findings);
-    }
     exports.findings(&term.handle, &cluster, &busy, &mut findings);
     pools.findings(&cluster, &busy, &mut findings);
     for hooks in &hooks {
         hooks_findings(hooks, &mut findings);
     }
-    let running = RunningGuests::new(&term.handle, &cluster);
-    instance_findings(term, &cluster, &running, &busy, &mut findings);
-    findings.0.extend(images);
-    findings.0.sort_by_key(|finding| !finding.error);
-    let of_cluster = advice(term, &cluster).into_iter().chain(restart_advice(&cluster));
+    findings.all.extend(images);
+    findings.all.sort_by_key(|finding| !finding.error);
     Ok(v1::VerifyResponse {
-        findings: findings.0,
-        advice: of_cluster.chain(guest_advice(&cluster, &running)).collect(),
+        findings: findings.all.iter().map(Into::into).collect(),
+        advice: advice(term, &cluster, &running),
         nodes_checked: u32::try_from(names.len()).unwrap_or(u32::MAX),
         instances_checked: u32::try_from(cluster.instances.len()).unwrap_or(u32::MAX),
     })

@@ -31,9 +31,12 @@ pub(super) fn host_failure_findings(term: &LeaderState, cluster: &Cluster, findi
     }
     for node in cluster.nodes.values().filter(|node| node.mode() == Some(NodeMode::Maintenance)) {
         findings.warning("node", &node.name, VerifyCode::NodeMaintenance, "is in maintenance".to_owned());
+        findings.last().is_planned = true;
     }
     for (node, state) in &term.recovery.waits().nodes {
         findings.warning("node", node, VerifyCode::NodeRecovery, state.clone());
+        findings.last().is_planned =
+            cluster.nodes.get(node).is_some_and(|it| it.mode() == Some(NodeMode::Probation));
     }
     let readiness = Readiness::new(&term.recovery, &term.watcher, &term.handle, cluster);
     for instance in cluster.instances.values() {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use muster_core::{hypervisor::HypervisorKind, model::Cluster, params::Accel, text::counted};
 
-use crate::services::query::RunningGuests;
+use crate::leader::running_guests::RunningGuests;
 
 /// Most names in one line.
 const NAMES_MAX: usize = 10;

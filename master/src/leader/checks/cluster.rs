@@ -21,6 +21,7 @@ pub(super) fn cluster_findings(term: &LeaderState, cluster: &Cluster, findings: 
             let error = with_names(error, None, Some(cluster));
             let text = format!("{what} (job {}) failed {tries}: {error}", id.job);
             findings.error("cluster", &cluster.name, VerifyCode::Cleanup, text);
+            findings.last().depends_on = cleanup.call.node().cloned();
         }
     }
     for view in term.handle.view.jobs() {

@@ -52,7 +52,7 @@ mod tests {
         let hosts = Hosts { known: known.into_iter().collect(), ..Hosts::default() };
         let mut findings = Findings::default();
         capacity_findings(&cluster, &hosts, &mut findings);
-        findings.0.into_iter().map(|one| (one.object, one.code, one.error)).collect()
+        findings.all.into_iter().map(|one| (one.object, one.code.as_str().to_owned(), one.error)).collect()
     }
 
     fn finding(node: &str, code: &str, error: bool) -> (String, String, bool) {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use muster_core::{
     model::{Cluster, Instance},
+    problems::Key,
     verify::VerifyCode,
 };
 use muster_proto::v1;
@@ -14,10 +15,7 @@ use super::{
     mirrors::{copy_findings, place_findings},
     recovery::{io_error_text, restart_loop_findings, restart_text},
 };
-use crate::{
-    leader::state::LeaderState,
-    services::query::{RunningGuests, bounded_restart},
-};
+use crate::leader::{guest_reports::bounded_restart, running_guests::RunningGuests, state::LeaderState};
 
 pub(super) fn instance_findings(
     term: &LeaderState,
@@ -54,6 +52,8 @@ pub(super) fn instance_findings(
             restart_loop_findings(instance, restart, findings);
         }
         if busy.has_instance(instance) {
+            let skipped = [VerifyCode::InstanceState, VerifyCode::InstanceWrongNode];
+            findings.unchecked.extend(skipped.map(|code| Key::Instance(code, instance.uuid)));
             continue;
         }
         if io_error.is_none() || running.status(cluster, instance) != "paused" {

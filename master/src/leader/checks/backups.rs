@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::{hooks::timestamp, model::Cluster, verify::VerifyCode};
+use muster_core::{hooks::timestamp, model::Cluster, problems::Key, verify::VerifyCode};
 
 use super::findings::{Findings, listed};
 use crate::leader::{backups::BackupStatus, state::LeaderState};
@@ -14,7 +14,12 @@ pub(super) fn backup_findings(term: &LeaderState, cluster: &Cluster, findings: &
             BackupStatus::Missed => {
                 format!("has been due since {}", timestamp(entry.due_ms).replace(".000", ""))
             }
-            BackupStatus::Ok | BackupStatus::New | BackupStatus::Waiting | BackupStatus::Running => continue,
+            BackupStatus::Ok | BackupStatus::New => continue,
+            BackupStatus::Waiting | BackupStatus::Running => {
+                // A new master does not know that earlier attempts have failed.
+                findings.unchecked.insert(Key::Instance(VerifyCode::InstanceBackup, entry.instance.uuid));
+                continue;
+            }
         };
         findings.error(
             "instance",
@@ -22,6 +27,7 @@ pub(super) fn backup_findings(term: &LeaderState, cluster: &Cluster, findings: &
             VerifyCode::InstanceBackup,
             format!("the backup of schedule {} {problem}: {}", entry.name, entry.detail),
         );
+        findings.last().depends_on = Some(cluster.backup_schedules[entry.name].node.clone());
     }
     for instance in cluster.instances.values() {
         if let Some(text) = cluster.colocated_backups(instance) {

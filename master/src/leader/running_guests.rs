@@ -11,7 +11,7 @@ use muster_core::{
 use muster_proto::{convert::decode_spec, v1};
 use uuid::Uuid;
 
-use super::reports;
+use super::guest_reports as reports;
 use crate::leader::{
     cluster_handle::ClusterHandle,
     mirrors::{ObservedMirrors, mirrors_of},

@@ -11,10 +11,7 @@ use muster_core::{
 use muster_proto::v1;
 
 use super::findings::Findings;
-use crate::{
-    leader::{mirrors::disk_words, watcher::ATTEMPTS_ERROR},
-    services::query::millis,
-};
+use crate::leader::{mirrors::disk_words, reconcile::millis, watcher::ATTEMPTS_ERROR};
 
 /// Describes the I/O error for which a guest is paused, and the remedy.
 pub(super) fn io_error_text(instance: &Instance, error: &v1::GuestIoError) -> String {
@@ -89,6 +86,7 @@ pub(super) fn watcher_findings(cluster: &Cluster, paused_for: Option<Duration>, 
             duration(millis(left).div_ceil(1_000).saturating_mul(1_000))
         );
         findings.warning("cluster", &cluster.name, VerifyCode::ClusterWatcher, text);
+        findings.last().is_planned = true;
     }
 }
 

@@ -13,9 +13,9 @@ use super::{
     busy::Busy,
     findings::{Findings, listed},
 };
-use crate::{
-    leader::mirrors::{ObservedMirror, disk_words, mirror_of},
-    services::query::RunningGuests,
+use crate::leader::{
+    mirrors::{ObservedMirror, disk_words, mirror_of},
+    running_guests::RunningGuests,
 };
 
 /// Copies that may not be relied on.
@@ -29,9 +29,12 @@ pub(super) fn copy_findings(
     let disks = instance.disks.iter().enumerate();
     let copies = disks.flat_map(|(index, disk)| disk.mirrors.iter().map(move |copy| (index, disk, copy)));
     for (index, disk, copy) in copies {
-        if let Some(what) = trouble(copy, mirror_of(cluster, instance, mirrors, copy)) {
+        let mirror = mirror_of(cluster, instance, mirrors, copy);
+        if let Some(what) = trouble(copy, mirror) {
             let text = format!("mirror {} of {} on {} {what}", copy.id, disk_words(index, disk), copy.node);
             findings.warning("instance", &instance.name, VerifyCode::InstanceMirror, text);
+            findings.last().depends_on = Some(copy.node.clone());
+            findings.last().is_planned = mirror.is_some_and(|it| it.status != MirrorStatus::Broken);
         }
     }
 }
@@ -130,11 +133,11 @@ mod tests {
     }
 
     fn texts(findings: &Findings) -> Vec<String> {
-        let line = |f: &v1::VerifyFinding| {
+        let line = |f: &muster_core::problems::Finding| {
             let level = if f.error { "error" } else { "warning" };
-            format!("{level} {} {} {}: {}", f.object_type, f.object, f.code, f.text)
+            format!("{level} {} {} {}: {}", f.object_type, f.object, f.code.as_str(), f.text)
         };
-        findings.0.iter().map(line).collect()
+        findings.all.iter().map(line).collect()
     }
 
     fn guest(instance: &Instance, generation: u64, state: v1::RunState) -> v1::GuestState {

@@ -19,7 +19,7 @@ use crate::driver::view::View;
 
 /// The instances and files that jobs worked on during a verification.
 #[derive(Debug, Default)]
-pub(super) struct Busy {
+pub(crate) struct Busy {
     files: BTreeSet<String>,
     instances: BTreeSet<String>,
     locks: Vec<Locks>,
@@ -30,7 +30,7 @@ pub(super) struct Busy {
 
 impl Busy {
     /// What jobs have in their hands now.
-    pub(super) fn begin(view: &View) -> Self {
+    pub(crate) fn begin(view: &View) -> Self {
         let jobs = view.jobs();
         let finished = view.finished_jobs().iter().map(|job| job.id).collect();
         let mut busy = Busy { finished, ..Busy::default() };
@@ -40,13 +40,13 @@ impl Busy {
     }
 
     /// The jobs that were finished since the beginning, and had not done their work then.
-    pub(super) fn finished_since(&self, view: &View) -> Vec<u64> {
+    pub(crate) fn finished_since(&self, view: &View) -> Vec<u64> {
         let finished = view.finished_jobs().into_iter().map(|job| job.id);
         finished.filter(|id| !self.finished.contains(id) && !self.done.contains(id)).collect()
     }
 
     /// All of it from the beginning until now, where the configuration was `before` then.
-    pub(super) fn end(
+    pub(crate) fn end(
         mut self,
         view: &View,
         finished: Vec<Arc<Job>>,
@@ -80,12 +80,12 @@ impl Busy {
     }
 
     /// Whether a job makes, moves or removes a file, an export or a copy.
-    pub(super) fn has_file(&self, uuid: &str) -> bool {
+    pub(crate) fn has_file(&self, uuid: &str) -> bool {
         self.files.contains(uuid)
     }
 
     /// Whether a job works on an instance.
-    pub(super) fn has_instance(&self, instance: &Instance) -> bool {
+    pub(crate) fn has_instance(&self, instance: &Instance) -> bool {
         // The lock of the whole cluster is no lock of its instances: their guests go on.
         let own = Locks::default().exclusive(LockName::Instance(&instance.name));
         self.instances.contains(instance.name.as_str()) || self.locks.iter().any(|job| job.conflicts(&own))

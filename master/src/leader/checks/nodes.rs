@@ -11,7 +11,7 @@ use muster_proto::{convert::host::node_facts, v1};
 
 use super::{
     busy::Busy, certificates::certificate_findings, files::file_findings, findings::Findings,
-    mirrors::served_findings, tasks::task_findings, versions::version_findings,
+    mirrors::served_findings, pools::file_space, tasks::task_findings, versions::version_findings,
 };
 use crate::leader::state::LeaderState;
 
@@ -76,7 +76,11 @@ pub(super) fn node_findings(
     address_findings(cluster, node, &state, findings);
     certificate_findings(node, &state, findings);
     file_findings(node, instances, &state, busy, findings);
+    file_space(name, instances, &state, findings);
     served_findings(cluster, node, instances, &state, busy, findings);
+    for text in crate::nodes::load::starvation(&state) {
+        findings.warning("node", name, VerifyCode::NodeLoad, text);
+    }
     for problem in &state.problems {
         findings.error("node", name, VerifyCode::NodeStorage, problem.clone());
     }

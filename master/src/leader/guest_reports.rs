@@ -8,6 +8,8 @@ use muster_core::{
 };
 use muster_proto::v1;
 
+use crate::nodes::load::is_starved;
+
 /// The length of a UUID in text.
 const UUID_CHARS: usize = 36;
 /// Enough for any message of `strerror`, and for an I/O mode.
@@ -16,12 +18,12 @@ const PHRASE_CHARS_MAX: usize = 100;
 const FAILURE_CHARS_MAX: usize = 400;
 
 /// Removes control characters and cuts the text.
-pub(super) fn printable(text: &str, chars_max: usize) -> String {
+pub(crate) fn printable(text: &str, chars_max: usize) -> String {
     text.chars().filter(|c| !c.is_control() && !is_layout_control(*c)).take(chars_max).collect()
 }
 
 /// Returns the I/O error for which a guest is paused.
-pub(in crate::services) fn io_error(guest: &v1::GuestState) -> Option<v1::GuestIoError> {
+pub(crate) fn io_error(guest: &v1::GuestState) -> Option<v1::GuestIoError> {
     guest.io_error.as_ref().map(|error| v1::GuestIoError {
         volume_uuid: printable(&error.volume_uuid, UUID_CHARS),
         no_space: error.no_space,
@@ -29,24 +31,27 @@ pub(in crate::services) fn io_error(guest: &v1::GuestState) -> Option<v1::GuestI
     })
 }
 
-pub(super) fn crash_cause(guest: &v1::GuestState) -> Option<String> {
+pub(crate) fn crash_cause(guest: &v1::GuestState) -> Option<String> {
     Some(printable(&guest.crash_cause, PHRASE_CHARS_MAX)).filter(|cause| !cause.is_empty())
 }
 
-pub(super) fn disk_io(guest: &v1::GuestState) -> String {
+pub(crate) fn disk_io(guest: &v1::GuestState) -> String {
     printable(&guest.disk_io, PHRASE_CHARS_MAX)
 }
 
 /// Returns the counters of a guest, with its uptime advanced by the age of the report.
-pub(in crate::services) fn stats(guest: &v1::GuestState, age: Duration) -> Option<v1::GuestStats> {
+pub(crate) fn stats(guest: &v1::GuestState, age: Duration) -> Option<v1::GuestStats> {
     let stats = guest.stats.as_ref()?;
     let disks = stats.disks.iter().filter(|disk| disk.volume_uuid.len() == UUID_CHARS);
     let nics = stats.nics.iter().filter(|nic| nic.nic_uuid.len() == UUID_CHARS);
     // A device that was removed from the configuration stays in the guest until its next start.
     Some(v1::GuestStats {
-        uptime_ms: stats.uptime_ms.saturating_add(super::millis(age)),
+        uptime_ms: stats.uptime_ms.saturating_add(super::reconcile::millis(age)),
         sampled_uptime_ms: stats.sampled_uptime_ms,
         cpu_ms: stats.cpu_ms,
+        cpu_wait_ms: stats.cpu_wait_ms,
+        vcpu_threads: stats.vcpu_threads,
+        load: stats.load.map(|load| v1::GuestLoad { starved: is_starved(guest), ..load }),
         resident_bytes: stats.resident_bytes,
         disks: disks.take(2 * DISKS_MAX).cloned().collect(),
         nics: nics.take(2 * NICS_MAX).cloned().collect(),
@@ -54,7 +59,7 @@ pub(in crate::services) fn stats(guest: &v1::GuestState, age: Duration) -> Optio
 }
 
 /// Reduces the last failure, which may quote a node, to one bounded line.
-pub(in crate::services) fn bounded_restart(restart: v1::RestartInfo) -> v1::RestartInfo {
+pub(crate) fn bounded_restart(restart: v1::RestartInfo) -> v1::RestartInfo {
     let one_line = |text: String| printable(&text.trim().replace(['\n', '\t'], " "), FAILURE_CHARS_MAX);
     v1::RestartInfo {
         last_failure: restart.last_failure.map(one_line),
