@@ -137,8 +137,9 @@ pub(crate) async fn keep(events: Arc<Events>, handle: ClusterHandle) {
     }
 }
 
-async fn run(handle: &ClusterHandle, event: Event) {
-    let Some(cluster) = handle.view.cluster() else { return };
+/// Runs the scripts of an event now, and logs their results.
+pub(super) async fn run(handle: &ClusterHandle, event: Event) -> Option<NodeAnswer> {
+    let cluster = handle.view.cluster()?;
     let policy = cluster.hooks.of(&HookPhase::Post.directory(event.prefix));
     let run = RunHooks {
         call_id: format!("event-{}/post/1", Uuid::new_v4().simple()),
@@ -153,6 +154,7 @@ async fn run(handle: &ClusterHandle, event: Event) {
     };
     let report = handle.nodes.run_hooks(handle.nodes.local().name(), &run, None).await;
     log_report(event.prefix, &report, |outcome| policy.class(outcome));
+    Some(report.answer)
 }
 
 /// Logs the results of a run that no job waits for.

@@ -1,19 +1,12 @@
 //! The HTTP client for the identity provider: bounded in time and size, and without redirects.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
-use openidconnect::{
-    HttpRequest, HttpResponse, SyncHttpClient,
-    url::{Host, Url},
-};
+use openidconnect::{HttpRequest, HttpResponse, SyncHttpClient, url::Url};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
-use ureq::{
-    Agent, Proxy,
-    tls::{Certificate, RootCerts, TlsConfig},
-};
+use ureq::tls::TlsConfig;
+
+use crate::leader::http_client::{agent, is_loopback, tls_config};
 
 /// The time for all requests of one step of a login.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -36,25 +29,13 @@ pub(super) struct Transport {
     deadline: Instant,
 }
 
-fn is_loopback(url: &Url) -> bool {
-    url.host().is_some_and(|host| match host {
-        Host::Domain(name) => name == "localhost",
-        Host::Ipv4(address) => address.is_loopback(),
-        Host::Ipv6(address) => address.is_loopback(),
-    })
-}
-
 impl Transport {
     pub(super) fn new(issuer: &str, ca_pem: Option<&str>) -> Result<Self, TransportError> {
         let trusted: Vec<_> = match ca_pem {
             Some(pem) => CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>()?,
             None => rustls_native_certs::load_native_certs().certs,
         };
-        let trusted = trusted.iter().map(|certificate| Certificate::from_der(certificate).to_owned());
-        let tls = TlsConfig::builder()
-            .root_certs(RootCerts::Specific(Arc::new(trusted.collect())))
-            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .build();
+        let tls = tls_config(&trusted);
         let is_local = Url::parse(issuer).is_ok_and(|url| is_loopback(&url));
         Ok(Self { tls, is_local, deadline: Instant::now() + EXCHANGE_TIMEOUT })
     }
@@ -73,15 +54,8 @@ impl SyncHttpClient for Transport {
 
     fn call(&self, request: HttpRequest) -> Result<HttpResponse, TransportError> {
         self.check_url(&request.uri().to_string())?;
-        let agent = Agent::config_builder()
-            .max_redirects(0)
-            .http_status_as_error(false)
-            .proxy(Proxy::try_from_env().filter(|_| !self.is_local))
-            .tls_config(self.tls.clone())
-            .user_agent(format!("muster/{}", muster_host::VERSION))
-            .timeout_global(Some(self.deadline.saturating_duration_since(Instant::now())))
-            .build()
-            .new_agent();
+        let agent =
+            agent(self.tls.clone(), self.is_local, self.deadline.saturating_duration_since(Instant::now()));
         let response =
             if request.body().is_empty() { agent.run(request.map(drop)) } else { agent.run(request) };
         let (head, body) = response?.into_parts();
