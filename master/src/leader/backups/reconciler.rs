@@ -30,6 +30,8 @@ use crate::{
 const PERIOD: Duration = Duration::from_secs(1);
 /// In a large cluster, a longer period keeps the passes to a twentieth of one core.
 const PERIOD_PER_PASS_TIME: u32 = 19;
+/// While no backup is due, 20,000 scheduled instances are examined every 20 s.
+const IDLE_PERIOD_PER_BACKUP: Duration = Duration::from_millis(1);
 /// Every attempt may freeze the guest and read its disks.
 const RETRIES: Schedule = Schedule { first: Duration::from_secs(300), max: Duration::from_secs(4 * 3600) };
 
@@ -140,6 +142,10 @@ pub(crate) async fn keep(scheduler: Arc<Scheduler>, watcher: Arc<Watcher>, handl
         let due = BTreeSet::from_iter(entries.iter().filter(|entry| !settled(entry)).map(Entry::key));
         lock(&scheduler.0).failures.retain(|key, _| due.contains(key));
         period = PERIOD.max(begun.elapsed() * PERIOD_PER_PASS_TIME);
+        if let Some(next_ms) = entries.iter().map(|entry| entry.due_ms).min() {
+            let idle = IDLE_PERIOD_PER_BACKUP * u32::try_from(entries.len()).unwrap_or(0);
+            period = period.max(idle.min(Duration::from_millis(next_ms.saturating_sub(wall_clock_ms()))));
+        }
         for entry in entries.iter().filter(|entry| entry.starts && !running.contains_key(&entry.key())) {
             if submitter.refusal(Instant::now()).is_none()
                 && let Some(request) = checked_request(&handle, &cluster, entry).await
