@@ -19,8 +19,8 @@ use super::promotion::ALIVE_PERIOD_MS;
 use crate::{
     driver::{Command, Request, SubmitRefusal},
     leader::{
-        backups, comparison, events, hookset, host_facts, master::Master, mirrors, pools, recovery,
-        state::LeaderState, watcher,
+        backups, comparison, events, hookset, host_facts, master::Master, mirrors, monitor, notifications,
+        pools, recovery, state::LeaderState, watcher,
     },
     pki::ca::may_have_data_certificate,
     store::{Batch, RecordWriter, encode, keys},
@@ -76,6 +76,13 @@ pub(crate) fn start(master: &Master) {
         )),
         Task::optional("backup-records").run(backups::records::keep(handle.clone())),
         Task::optional("event-hooks").run(events::keep(events.clone(), handle.clone())),
+        Task::optional("problems").run(monitor::keep_problems(term.clone())),
+        Task::optional("guest-events").run(monitor::keep_guests(term.clone())),
+        Task::optional("notifications").run(notifications::keep(
+            term.notifier.clone(),
+            term.problems.clone(),
+            handle.clone(),
+        )),
         Task::optional("alive-record").run(every(alive_period, term.clone(), note_alive)),
         Task::optional("master-address").run(every(LEASE_RENEWAL_INTERVAL, term.clone(), keep_address)),
         Task::optional("engine-tick").run(every(TICK_PERIOD, term.clone(), tick)),

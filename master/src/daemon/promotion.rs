@@ -35,6 +35,8 @@ use crate::{
         host_facts::HostFactsStore,
         master::Master,
         master_address::AddressManager,
+        notifications::Notifier,
+        problems::Problems,
         recovery::Recovery,
         state::LeaderState,
         watcher::Watcher,
@@ -115,6 +117,7 @@ impl Promotion<'_> {
         let local = self.config.name.clone();
         let mut driver =
             Driver::new(local, loaded, store, SystemClock::default(), RandomIds, self.failpoints);
+        cluster.iter().for_each(|it| driver.log_takeover(&it.master, term.epoch()));
         if records.contains_key(keys::COMMITS_LOST) {
             driver.handle(Command::Input(Input::CommitsLost));
             let done = Batch { deletes: vec![keys::COMMITS_LOST.to_owned()], ..Batch::default() };
@@ -170,6 +173,7 @@ impl Promotion<'_> {
         records: &Records,
         cluster: Option<&Cluster>,
     ) -> Result<LeaderState, StartError> {
+        view.publish_log(&optional_record(records, keys::AUDIT)?);
         let host_facts = Arc::new(HostFactsStore::default());
         let nodes = NodeRegistry::new(node_settings(self.config, &view, &host_facts));
         let candidate = self.candidate.clone();
@@ -207,6 +211,8 @@ impl Promotion<'_> {
             recovery: Arc::new(Recovery::load(records)?),
             backups: Arc::default(),
             sessions: crate::leader::sessions::Sessions::load(records)?,
+            problems: Arc::new(Problems::load(records)?),
+            notifier: Arc::new(Notifier::load(records, self.config.store())?),
             allocator_dir: self.config.allocator_dir.clone(),
             image_fetches: Default::default(),
             port: self.doors.port.clone(),

@@ -102,6 +102,8 @@ fn leave(master: &Master) {
     term.host_facts.clear();
     term.watcher.clear();
     term.recovery.clear();
+    term.problems.clear();
+    term.notifier.clear();
     term.handle.nodes.end_members();
     *lock(&master.farewell) = Some(tokio::spawn(farewell(term.clone())));
 }

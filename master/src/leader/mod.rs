@@ -9,7 +9,10 @@
 //! | `watcher`, `backups` | automatic restarts of guests, and scheduled backups |
 //! | `comparison`, `stray_guests` | the comparison of the configuration with the nodes, and guests on the wrong node |
 //! | `master_address`, `election_job` | the master's IP address, and the job that reports an election to hooks |
+//! | `guest_reports`, `running_guests` | the status of instances, from the nodes' reports |
+//! | `durable`, `event_log`, `problems`, [`notifications`] | records outside the configuration, events, and their delivery |
 //! | `state`, [`master`] | the structures that own the subsystems above |
+//! | `checks`, `monitor` | the checks of `verify`, and the tasks that turn their findings into problems and events |
 //! | `admission` | the checks with the nodes that every job passes |
 //! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
 //! | [`driver_thread`] | the thread that owns the driver |
@@ -18,26 +21,35 @@ pub(crate) mod admission;
 pub(crate) mod allocator;
 pub(crate) mod backups;
 pub(crate) mod candidate_calls;
+pub(crate) mod checks;
 pub mod cluster_handle;
 pub(crate) mod commits;
 pub(crate) mod comparison;
 pub mod driver_thread;
+pub(crate) mod durable;
 pub(crate) mod effects;
 pub(crate) mod election_job;
 pub mod enrol;
+pub(crate) mod event_log;
 pub(crate) mod events;
 mod first_address;
+pub(crate) mod guest_reports;
 pub(crate) mod hookset;
 pub mod host_facts;
+pub(crate) mod http_client;
 pub(crate) mod images;
 pub mod master;
 pub(crate) mod master_address;
 pub(crate) mod master_calls;
 pub(crate) mod mirrors;
+pub(crate) mod monitor;
+pub mod notifications;
 pub(crate) mod pools;
+pub(crate) mod problems;
 pub(crate) mod reconcile;
 pub mod recovery;
 pub(crate) mod roll;
+pub(crate) mod running_guests;
 pub(crate) mod sessions;
 pub(crate) mod state;
 pub(crate) mod stray_guests;

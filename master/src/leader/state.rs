@@ -21,8 +21,8 @@ use muster_proto::transport::Identity;
 
 use super::{
     backups::Scheduler, cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets,
-    host_facts::HostFactsStore, images::Fetches, master_address::AddressManager, recovery::Recovery,
-    watcher::Watcher,
+    host_facts::HostFactsStore, images::Fetches, master_address::AddressManager, notifications::Notifier,
+    problems::Problems, recovery::Recovery, watcher::Watcher,
 };
 use crate::{
     candidate::{Candidate, CertifyError, tcp_port::TcpPort},
@@ -43,6 +43,8 @@ pub(crate) struct LeaderState {
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) recovery: Arc<Recovery>,
     pub(crate) backups: Arc<Scheduler>,
+    pub(crate) problems: Arc<Problems>,
+    pub(crate) notifier: Arc<Notifier>,
     pub(crate) allocator_dir: PathBuf,
     pub(crate) image_fetches: Fetches,
     pub(crate) port: Arc<TcpPort>,

@@ -26,6 +26,7 @@ mod console;
 mod directory;
 mod explain;
 mod groups;
+mod health;
 mod history;
 mod hook_cases;
 mod hook_runs;
@@ -35,6 +36,7 @@ mod job;
 mod job_access;
 mod job_filters;
 mod login;
+mod notifications;
 mod operation;
 mod oses;
 mod permits;
@@ -53,10 +55,11 @@ use std::sync::Arc;
 
 use muster_proto::v1::{
     access_service_server::AccessServiceServer, backup_service_server::BackupServiceServer,
-    command_service_server::CommandServiceServer, hook_runs_service_server::HookRunsServiceServer,
-    hook_set_service_server::HookSetServiceServer, image_service_server::ImageServiceServer,
-    job_filter_service_server::JobFilterServiceServer, job_service_server::JobServiceServer,
-    login_service_server::LoginServiceServer, operation_service_server::OperationServiceServer,
+    command_service_server::CommandServiceServer, health_service_server::HealthServiceServer,
+    hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
+    image_service_server::ImageServiceServer, job_filter_service_server::JobFilterServiceServer,
+    job_service_server::JobServiceServer, login_service_server::LoginServiceServer,
+    notification_service_server::NotificationServiceServer, operation_service_server::OperationServiceServer,
     placement_service_server::PlacementServiceServer, query_service_server::QueryServiceServer,
     schedule_service_server::ScheduleServiceServer, summary_service_server::SummaryServiceServer,
     watcher_service_server::WatcherServiceServer,
@@ -95,6 +98,8 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(ImageServiceServer::new(images::Images(handle.clone())))
         .add_service(enrol::enrolment_server(&term.enrolment, &master.events))
         .add_service(enrol::token_server(&term.enrolment))
+        .add_service(HealthServiceServer::new(health::Health::new(term.clone(), master.config.store())))
+        .add_service(NotificationServiceServer::new(notifications::Notifications(term.clone())))
         .add_service(AccessServiceServer::new(access))
         .add_service(LoginServiceServer::new(login::Logins(term.clone())));
     access::guarded(term.clone(), routes)
