@@ -21,13 +21,15 @@ use muster_proto::{
     v1::{
         GetClusterRequest, access_service_client::AccessServiceClient,
         backup_service_client::BackupServiceClient, command_service_client::CommandServiceClient,
-        hook_runs_service_client::HookRunsServiceClient, hook_set_service_client::HookSetServiceClient,
-        image_service_client::ImageServiceClient, job_filter_service_client::JobFilterServiceClient,
-        job_service_client::JobServiceClient, login_service_client::LoginServiceClient,
-        master_service_client::MasterServiceClient, operation_service_client::OperationServiceClient,
-        placement_service_client::PlacementServiceClient, query_service_client::QueryServiceClient,
-        schedule_service_client::ScheduleServiceClient, summary_service_client::SummaryServiceClient,
-        token_service_client::TokenServiceClient, watcher_service_client::WatcherServiceClient,
+        health_service_client::HealthServiceClient, hook_runs_service_client::HookRunsServiceClient,
+        hook_set_service_client::HookSetServiceClient, image_service_client::ImageServiceClient,
+        job_filter_service_client::JobFilterServiceClient, job_service_client::JobServiceClient,
+        login_service_client::LoginServiceClient, master_service_client::MasterServiceClient,
+        notification_service_client::NotificationServiceClient,
+        operation_service_client::OperationServiceClient, placement_service_client::PlacementServiceClient,
+        query_service_client::QueryServiceClient, schedule_service_client::ScheduleServiceClient,
+        summary_service_client::SummaryServiceClient, token_service_client::TokenServiceClient,
+        watcher_service_client::WatcherServiceClient,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -337,6 +339,16 @@ impl Master {
     /// Returns the client of projects, users, grants and the audit trail.
     pub fn access(&self) -> AccessServiceClient<Line> {
         AccessServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client of problems, silences and events.
+    pub fn health(&self) -> HealthServiceClient<Line> {
+        HealthServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client of notification targets.
+    pub fn notifications(&self) -> NotificationServiceClient<Line> {
+        NotificationServiceClient::new(self.line())
     }
 
     /// Returns the client by which a gateway logs its users in.

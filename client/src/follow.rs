@@ -180,7 +180,7 @@ async fn what_it_does(master: &Master, id: u64) -> Result<Job, Status> {
 }
 
 /// Why a stream ended before its job.
-enum Ended<E> {
+pub(crate) enum Ended<E> {
     Status(Status),
     Untold(E),
 }
@@ -192,7 +192,7 @@ impl<E> From<Status> for Ended<E> {
 }
 
 /// Whether a call may have better luck a moment later, with the same master or with another one.
-fn is_away(master: &Master, status: &Status) -> bool {
+pub(crate) fn is_away(master: &Master, status: &Status) -> bool {
     connection_lost(status) || master.may_be_elsewhere() && is_not_the_master(status)
 }
 
@@ -206,7 +206,7 @@ fn connection_lost(status: &Status) -> bool {
 
 /// Whether to try again.
 #[derive(Debug, PartialEq, Eq)]
-enum Patience {
+pub(crate) enum Patience {
     Left,
     /// The limit has passed.
     Ended,
@@ -214,7 +214,7 @@ enum Patience {
 
 /// How long the master has been away, and how often it was tried.
 #[derive(Debug, Default)]
-struct Away {
+pub(crate) struct Away {
     since: Option<Instant>,
     tries: u32,
     is_told: bool,
@@ -222,7 +222,7 @@ struct Away {
 
 impl Away {
     /// Waits before the next try, longer each time.
-    async fn pause(&mut self) -> Patience {
+    pub(crate) async fn pause(&mut self) -> Patience {
         let since = *self.since.get_or_insert_with(Instant::now);
         if since.elapsed() >= AWAY_LIMIT {
             return Patience::Ended;

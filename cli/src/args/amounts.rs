@@ -81,6 +81,11 @@ pub(super) fn entry_number(text: &str) -> Result<u64, String> {
     whole(text).ok_or_else(|| "it must be the number of an entry, as shown by -o +number".to_owned())
 }
 
+pub(super) fn silence(text: &str) -> Result<u64, String> {
+    whole(text)
+        .ok_or_else(|| "it must be the number of a silence, as shown by gnt-cluster silence list".to_owned())
+}
+
 /// A number of rows.
 pub(super) fn rows(text: &str) -> Result<u32, String> {
     in_range(text, 1, 10_000)

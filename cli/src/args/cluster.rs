@@ -18,7 +18,9 @@ use super::{
     audit::AuditFlags,
     common::{AsJson, ListFlags, OperationFlags},
     ganeti::{self, NoPrompt},
+    health::HealthVerb,
     maintenance::RollFlags,
+    notify::NotifyVerb,
     oidc::OidcVerb,
     params::{DefaultsFlags, PolicyFlags},
     placement::{BalanceFlags, CapacityFlags},
@@ -37,6 +39,11 @@ pub(crate) enum ClusterVerb {
     /// Show the cluster and its parameters
     #[command(alias = "show")]
     Info(AsJson),
+    #[command(flatten)]
+    Health(HealthVerb),
+    /// Manage the mail, webhook and heartbeat targets that learn of problems (admin only)
+    #[command(subcommand)]
+    Notify(NotifyVerb),
     /// Check the whole cluster, and run the site's verify hooks; exit code 1 if there is an error
     Verify(VerifyFlags),
     /// Run only verify's checks of disk files and replicas

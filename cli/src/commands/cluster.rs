@@ -21,7 +21,8 @@ use serde_json::json;
 use tonic::Response;
 
 use super::{
-    audit, backup_store, client_cert, cloud_init, maintenance, master_failover, node_command, oidc,
+    audit, backup_store, client_cert, cloud_init, health, maintenance, master_failover, node_command, notify,
+    oidc,
     operation::{self, OperationBatch},
     placement, reconcile, tags, verify, warn_if_given, watcher,
 };
@@ -76,6 +77,8 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
         }
         ClusterVerb::ClientCert(verb) => client_cert::run(connection, verb).await,
         ClusterVerb::Oidc(verb) => oidc::run(connection, verb).await,
+        ClusterVerb::Health(verb) => health::run(&health::connect(connection).await?, verb).await,
+        ClusterVerb::Notify(verb) => notify::run(&health::connect(connection).await?, verb).await,
         ClusterVerb::Audit(flags) => audit::run(connection, *flags).await,
         ClusterVerb::Command(flags) => {
             node_command::command(&Master::connect(connection).await?, flags).await
@@ -140,6 +143,8 @@ pub(super) fn asked(verb: ClusterVerb) -> Result<Option<OperationBatch>, Failure
         ClusterVerb::Oidc(verb) => oidc::asked(verb)?,
         ClusterVerb::Info(_)
         | ClusterVerb::Audit(_)
+        | ClusterVerb::Health(_)
+        | ClusterVerb::Notify(_)
         | ClusterVerb::Getmaster(_)
         | ClusterVerb::VerifyDisks(_)
         | ClusterVerb::Balance(_)

@@ -69,7 +69,7 @@ fn to_wire(flags: ProviderFlags) -> Result<OidcProvider, Failure> {
     })
 }
 
-fn read(flag: &str, path: &Path) -> Result<String, Failure> {
+pub(super) fn read(flag: &str, path: &Path) -> Result<String, Failure> {
     let file = UserFile::read_or_stdin(path, PEM_BYTES_MAX)
         .map_err(|error| Failure::Usage(format!("{flag}: {}", error_chain(&error))))?;
     match file.text().trim() {

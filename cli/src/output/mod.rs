@@ -12,6 +12,7 @@ pub(crate) mod field_list;
 pub(crate) mod fields;
 pub(crate) mod filter;
 pub(crate) mod groups;
+pub(crate) mod health;
 pub(crate) mod hook_policy;
 pub(crate) mod hook_runs;
 pub(crate) mod hook_sets;
