@@ -10,6 +10,7 @@ use super::{Severity, badge, link, links, table};
 pub(crate) fn of_instance(instance: &InstanceInfo) -> (Severity, &'static str) {
     match instance.status.as_str() {
         "running" if instance.degraded => (Severity::Warning, "running, replica out of sync"),
+        "running" if fields::is_starved(instance) => (Severity::Warning, "running, starved of CPU"),
         "paused" => match fields::io_error(instance) {
             Some(error) if error.no_space => (Severity::Bad, "paused, storage full"),
             Some(_) => (Severity::Bad, "paused, I/O error"),
