@@ -34,6 +34,7 @@ impl Cluster {
             // What a node reports about itself moves by itself.
             (node.state, node.state_age_ms, node.not_reached) = (None, None, None);
             (node.host, node.host_age_ms, node.copy) = (None, None, None);
+            (node.load, node.starvation) = Default::default();
         }
         let mut instances = self.instances();
         for instance in &mut instances {

@@ -77,6 +77,30 @@ async def backup_defects(soak):
             yield f"{title} is gone, although its retention keeps it"
 
 
+async def event_defects(soak):
+    """Replays the event log, which must lead to the present guests and open problems."""
+    guests, problems, ended = {}, set(), set()
+    for event in await soak.cluster.query("cluster events --after 0"):
+        if guest := event.get("guest"):
+            if guests.pop(guest["uuid"], (None, None)) != (guest["previous_node"], guest["previous_status"]):
+                yield f"an event of a guest is missing or repeated before {event}"
+            if guest["status"]:
+                guests[guest["uuid"]] = guest["node"], guest["status"]
+        elif event["type"] in ("problem_opened", "problem_closed"):
+            if (event["problem"]["id"] in problems) == (event["type"] == "problem_opened"):
+                yield f"an event of a problem is missing or repeated before {event}"
+            problems ^= {event["problem"]["id"]}
+        elif event["type"] == "job_ended":
+            if event["job"]["id"] in ended:
+                yield f"a job has ended twice: {event}"
+            ended.add(event["job"]["id"])
+    listed = {uuid: (info["pnode"], info["status"]) for uuid, info in (await soak.cluster.instances()).items()}
+    if guests != listed:
+        yield f"the events lead to the guests {guests} instead of {listed}"
+    if problems != {it["id"] for it in (await soak.cluster.query("cluster status"))["problems"] if it["id"]}:
+        yield f"the events lead to the problems {problems}, but the status has others"
+
+
 async def check(soak, *kinds):
     async def defects():
         for kind in kinds:

@@ -136,6 +136,6 @@ async def settle(soak):
     await complete(soak, repopulate)
     await complete(soak, repair_nodes, repair_instances, verify, active_jobs)
     await await_writes(soak)
-    await checks.check(soak, checks.instance_defects)
+    await checks.check(soak, checks.instance_defects, checks.event_defects)
     for instance in soak.model.instances.values():
         instance.may_boot = False

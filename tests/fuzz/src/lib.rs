@@ -23,6 +23,7 @@ mod journal_file;
 mod master;
 mod mounts;
 mod node_requests;
+mod notifications;
 mod parameters;
 mod placement;
 mod qmp;
@@ -60,7 +61,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 30] = [
+pub const TARGETS: [Target; 31] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "ganeti", read: ganeti::read, seeds: ganeti::seeds },
@@ -89,6 +90,7 @@ pub const TARGETS: [Target; 30] = [
     Target { name: "sums", read: sums::read, seeds: sums::seeds },
     Target { name: "transfers", read: transfers::read, seeds: transfers::seeds },
     Target { name: "upgrade", read: upgrade::read, seeds: upgrade::seeds },
+    Target { name: "notifications", read: notifications::read, seeds: notifications::seeds },
     Target { name: "user-input", read: user_input::read, seeds: user_input::seeds },
     Target { name: "web-users", read: web_users::read, seeds: web_users::seeds },
 ];

@@ -36,6 +36,7 @@ fn a_wiped_backup_node_is_reported_and_its_schedule_runs_again() {
     fs::remove_dir_all(cluster.exports().remove(0).path).unwrap();
     let becomes = |status| wait_for(status, || list(&cluster, "backup schedule status", "status") == status);
     becomes("waiting");
+    cluster.gnt("cluster status").exits(1).says(&["ENODEEXPORT", "generation 1 of web1"]);
     cluster.ok("cluster watcher continue");
     becomes("ok");
     cluster

@@ -101,6 +101,7 @@ fn verify_reports_missing_and_orphaned_volumes_and_a_lost_pool_as_neither() {
     let orphan = "00000000-0000-4000-8000-000000000001.raw";
     sh(&format!("mv {dir} {dir}.away"));
     cluster.gnt("cluster verify-disks").exits(1).says(&["cannot use pool nfs"]).does_not_say("missing");
+    cluster.gnt("cluster status").exits(1).says(&["error: Node storage: node2", "cannot use pool nfs"]);
     cluster.gnt("instance recreate-disks web1").exits(1).says(&["No such file"]);
     sh(&format!("mv {dir}.away {dir}; cd {dir}; mv *.raw {orphan}; touch notes"));
     cluster

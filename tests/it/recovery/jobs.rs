@@ -83,6 +83,7 @@ fn t15_a_recovery_runs_hooks_and_the_node_rejoins_drained() {
 
     cluster.devcluster(&["start", "node4"]).exits(0);
     shows(&cluster, WATCHER, "is drained after it was lost");
+    cluster.gnt("cluster status").says(&["Planned:\n  Node in recovery: node4"]);
     cluster.gnt("instance add -t diskless -n node4 -o none new").exits(1).says(&["drained"]);
     cluster.ok("node modify --drained no node4");
     cluster.ok("node list -o mode").does_not_say("probation");

@@ -14,7 +14,7 @@ use crate::cluster::{Cluster, Output, run};
 const ADD: &str = "instance add -t file -s 1M -m 64M -o none --no-start";
 
 /// The holder of an API token.
-struct Member<'a> {
+pub(crate) struct Member<'a> {
     cluster: &'a Cluster,
     token: String,
 }
@@ -30,30 +30,30 @@ impl<'a> Member<'a> {
     }
 
     /// Creates a project, and an operator of the same name.
-    fn team(cluster: &'a Cluster, project: &str, flags: &str) -> Self {
+    pub(crate) fn team(cluster: &'a Cluster, project: &str, flags: &str) -> Self {
         cluster.ok(&format!("project add {project} {flags}"));
         Member::new(cluster, project, &format!("--project {project} --role operator"))
     }
 
-    fn command(&self, line: &str) -> Command {
+    pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = self.cluster.gnt_command(&Vec::from_iter(line.split_whitespace()));
         command.env("MUSTER_TOKEN", &self.token);
         command
     }
 
     #[track_caller]
-    fn ok(&self, line: &str) -> Output {
+    pub(crate) fn ok(&self, line: &str) -> Output {
         run(self.command(line)).exits(0)
     }
 
     #[track_caller]
-    fn refused(&self, line: &str, why: &str) -> Output {
+    pub(crate) fn refused(&self, line: &str, why: &str) -> Output {
         run(self.command(line)).exits(1).says(&[why])
     }
 }
 
 /// Kills the master on node1, and waits for its successor.
-fn take_over(cluster: &Cluster) {
+pub(crate) fn take_over(cluster: &Cluster) {
     cluster.devcluster(&["kill", "master"]).exits(0);
     crate::cluster::wait_for("another master", || {
         let master = cluster.gnt_at(2, "cluster getmaster").stdout;

@@ -69,7 +69,7 @@ async fn adding(client: &Client, figures: &mut Figures) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn idle(layouts: &[&Layout], time: Duration, figures: &mut Figures) -> Result<(), Failure> {
+pub(crate) async fn idle(layouts: &[&Layout], time: Duration, figures: &mut Figures) -> Result<(), Failure> {
     let mut before = Vec::new();
     for layout in layouts {
         let master = Daemon::Master(Client::connect(layout).await?.master().await?);

@@ -22,6 +22,7 @@ mod jobs;
 mod large;
 mod machine;
 mod nbd;
+mod problems;
 mod restarts;
 mod scale;
 mod teams;
@@ -81,6 +82,9 @@ struct Arguments {
     #[arg(long, value_name = "INSTANCES", value_parser = value_parser!(u32).range(1..=60_000))]
     #[arg(conflicts_with_all = ["connections", "browsers", "hostile", "instances", "restarts", "disks", "many_nodes"])]
     console: Option<u32>,
+    /// Only measure the idle master, and the time until a problem hook learns of a dead node
+    #[arg(long, conflicts_with_all = ["connections", "browsers", "hostile", "instances", "restarts", "disks", "many_nodes", "console"])]
+    problems: bool,
     /// Only fill a new cluster with so many projects of 100 instances and the baseline with as many instances, and compare them
     #[arg(long, requires = "baseline", value_parser = value_parser!(u32).range(1..=500))]
     projects: Option<u32>,
@@ -128,6 +132,10 @@ async fn run(arguments: &Arguments) -> Result<(), Failure> {
     if let Some((projects, baseline)) = arguments.projects.zip(arguments.baseline.as_deref()) {
         let baseline = Client::connect(&Layout::open(baseline)?).await?;
         teams::measure(&client, &baseline, arguments, projects, &mut figures).await?;
+        return figures.end();
+    }
+    if arguments.problems {
+        problems::measure(&layout, &mut figures).await?;
         return figures.end();
     }
     if let Some(instances) = arguments.console {
