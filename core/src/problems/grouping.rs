@@ -57,6 +57,7 @@ impl Survey {
         findings: Vec<Finding>,
         away: &BTreeSet<NodeName>,
         unchecked: BTreeSet<Key>,
+        is_open: impl Fn(&Key) -> bool,
     ) -> Self {
         let mut survey =
             Survey { away: away.iter().map(NodeName::to_string).collect(), unchecked, ..Survey::default() };
@@ -73,7 +74,9 @@ impl Survey {
         }
         // In reverse order the cluster's findings, which can be causes too, come before those of instances.
         for (key, finding) in rest.into_iter().rev() {
-            let cause = survey.cause(cluster, &crowded, &finding);
+            // A shortage that was known before is not due to the outage.
+            let is_older = CROWDING.contains(&finding.code) && is_open(&key);
+            let cause = survey.cause(cluster, &crowded, &finding).filter(|_| !is_older);
             match cause.and_then(|cause| Some((survey.problems.get_mut(&cause)?, cause))) {
                 Some((problem, cause)) => {
                     problem.add(finding);

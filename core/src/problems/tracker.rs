@@ -75,6 +75,10 @@ impl Tracker {
         }
     }
 
+    pub fn is_open(&self, key: &Key) -> bool {
+        self.open.contains_key(key)
+    }
+
     /// Returns whether a wait has ended, so that another survey would cause an event.
     pub fn is_due(&self, now: Now) -> bool {
         self.due_ms.is_some_and(|due| due <= now.mono_ms)

@@ -51,8 +51,13 @@ impl Monitor {
             .iter()
             .filter(|it| ["ENODEREACH", "ENODEOFFLINE", "ENODERECOVERY"].contains(&it.code.as_str()));
         let away = BTreeSet::from_iter(away.map(|it| NodeName::parse(&it.object).expect("it is a node")));
-        let survey =
-            Survey::new(&self.cluster, findings, &away, unchecked.iter().map(Finding::key).collect());
+        let survey = Survey::new(
+            &self.cluster,
+            findings,
+            &away,
+            unchecked.iter().map(Finding::key).collect(),
+            |key| self.tracker.is_open(key),
+        );
         let now = Now { wall_ms: self.second * 1000, mono_ms: self.second * 1000 };
         for (event, open) in self.tracker.advance(&survey, &self.silences, now) {
             self.stored.insert(open.key.clone(), serde_json::to_string(&open).expect("it is plain data"));
@@ -124,6 +129,15 @@ fn a_problem_that_cannot_be_checked_stays_open() {
     check(&[(20, CLOCK), (99, "node2:ENODEREACH")], "10+node2 30+node2");
     check(&[(20, DOWN), (99, DEAD)], "10+mail1 30+node2..");
     check(&[(20, DOWN), (80, "mail1:EINSTANCESTATE:unchecked"), (20, "")], "10+mail1 110-mail1");
+}
+
+#[test]
+fn an_earlier_shortage_is_not_blamed_on_an_outage() {
+    let short = "node3:ENODECPU:warning";
+    check(
+        &[(20, short), (20, &format!("{short} node2:ENODEREACH")), (20, short)],
+        "10+node3 30+node2 50-node2",
+    );
 }
 
 #[test]

@@ -55,7 +55,9 @@ pub(crate) fn snapshot(term: &LeaderState, cluster: &Cluster) -> Snapshot {
     }
     Snapshot {
         taken,
-        survey: Survey::new(cluster, findings.all, &away, findings.unchecked),
+        survey: Survey::new(cluster, findings.all, &away, findings.unchecked, |key| {
+            term.problems.tracker.load().is_open(key)
+        }),
         capacity,
         instances,
     }
