@@ -328,6 +328,7 @@ fn scripts_of_events_and_of_syncs_see_what_is_documented() {
     }
     cluster.ok("cluster init --hypervisor fake dev");
     cluster.ok("cluster modify --hooks-version 2");
+    cluster.ok("backup schedule add -n node1 --tags nothing empty");
     join_with_a_wrong_token(&cluster, 2);
     cluster.join(2);
     cluster.ok("node add node2");
@@ -341,6 +342,10 @@ fn scripts_of_events_and_of_syncs_see_what_is_documented() {
     fs::create_dir_all(&source).unwrap();
     fs::write(source.join("x"), "x").unwrap();
     cluster.ok("hooks sync");
+    wait_for("the schedule's problem", || {
+        cluster.ok("cluster events").stdout.contains("backup schedule: dev")
+    });
+    cluster.ok("backup schedule remove empty");
     let (mut dumps, mut seen) = (Vec::new(), BTreeSet::new());
     wait_for("all points to have run their scripts", || {
         let more = cluster.take_dumps();
