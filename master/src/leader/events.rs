@@ -3,6 +3,7 @@
 //! The code that detects an event queues it and continues. One task takes the events in order, one at a time, and runs
 //! `PREFIX-post.d` on the master's own node; the scripts' results are logged through tracing and change nothing. Events
 //! do not survive a restart: each reports state that can also be queried.
+//! The hooks of problems bypass this queue: `notifications` runs them from the event log.
 //!
 //! To add an event: name it in [`EVENT_POINTS`], which documents it and makes its directory known, and push it.
 
