@@ -202,13 +202,13 @@ mod tests {
         let (cluster, context) = (examples::cluster(), examples::context());
         let op = Op::InstanceStart(crate::ops::InstanceStart::new(examples::instance_name("web9")));
         let refusal = explain(question(&op, &cluster, &context, &cluster.master)).unwrap_err();
-        assert_eq!(refusal.0, "there is no instance web9; did you mean web1?");
+        assert_eq!(refusal.message, "there is no instance web9; did you mean web1?");
         let none = ExplainRequest { cluster: None, ..question(&op, &cluster, &context, &cluster.master) };
-        assert!(explain(none).unwrap_err().0.contains("this host has no cluster"));
+        assert!(explain(none).unwrap_err().message.contains("this host has no cluster"));
         let both = ExplainRequest {
             new_cluster: Some(&cluster),
             ..question(&op, &cluster, &context, &cluster.master)
         };
-        assert!(explain(both).unwrap_err().0.contains("already the master of cluster dev"));
+        assert!(explain(both).unwrap_err().message.contains("already the master of cluster dev"));
     }
 }

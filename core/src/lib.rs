@@ -40,6 +40,7 @@ pub mod placement;
 pub mod problems;
 pub mod recovery;
 pub mod reference;
+pub mod refusal;
 pub mod rehearse;
 pub mod search;
 pub mod shared_map;

@@ -176,7 +176,7 @@ mod tests {
             reason: Some("no room".to_owned()),
         }];
         let message = "denied by hooks on node3".to_owned();
-        let error = JobError { kind: ErrorKind::Denied, message, objections };
+        let error = JobError { kind: ErrorKind::Denied, message, objections, cause: None };
         let text = failure_text(&job(Outcome::Error(error.clone()))).unwrap();
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[0].starts_with("# job 12: INSTANCE_START(db1) ended: error (denied) ["), "{text}");
@@ -194,7 +194,7 @@ mod tests {
         let reason = Some("\u{1b}]0;title\u{7}no room".to_owned());
         let objections = vec![Objection { node, script: None, reason }];
         let message = "node3 said: \u{1b}[2Jgone\rnow".to_owned();
-        let error = JobError { kind: ErrorKind::Failed, message, objections };
+        let error = JobError { kind: ErrorKind::Failed, message, objections, cause: None };
         let text = failure_text(&job(Outcome::Error(error))).unwrap();
         assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
         assert!(text.contains("gone\\rnow\n") && text.contains("no room"), "{text:?}");

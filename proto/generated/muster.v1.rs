@@ -1807,6 +1807,21 @@ pub struct HookPolicy {
     #[prost(bool, optional, tag = "24")]
     pub redeliver: ::core::option::Option<bool>,
 }
+/// The cause of a refusal, for programs. A failed call has the same values in its trailing metadata, as muster-reason,
+/// muster-object-kind and muster-object-name.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErrorCause {
+    /// already_exists, not_found, no_capacity, quota_exceeded, policy_violation, protected, in_use, wrong_state,
+    /// node_unavailable, conflict, restart_required, data_loss, immutable, invalid_argument, permission_denied,
+    /// unauthenticated, dependency_failed, busy, not_master, no_master or other. See docs/api.md.
+    #[prost(string, tag = "1")]
+    pub reason: ::prost::alloc::string::String,
+    /// For example instance, network, image, node or project. Both are empty if the refusal concerns no object.
+    #[prost(string, tag = "2")]
+    pub object_kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub object_name: ::prost::alloc::string::String,
+}
 /// Before or after the operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -20772,6 +20787,9 @@ pub struct JobError {
     /// Every node and script that denied.
     #[prost(message, repeated, tag = "3")]
     pub objections: ::prost::alloc::vec::Vec<Objection>,
+    /// Set for ERROR_KIND_REFUSED since 0.3.0, and for a workflow that a refused child has stopped.
+    #[prost(message, optional, tag = "4")]
+    pub cause: ::core::option::Option<ErrorCause>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Objection {

@@ -288,7 +288,8 @@ mod tests {
         }
         for (number, word) in [(1, "refused"), (2, "denied"), (3, "failed"), (4, "interrupted")] {
             assert_eq!(words::error_kind(ErrorKind::try_from(number).unwrap()), word);
-            let error = JobError { kind: number, message: "m".to_owned(), objections: Vec::new() };
+            let error =
+                JobError { kind: number, message: "m".to_owned(), objections: Vec::new(), cause: None };
             let job = Job { error: Some(error), ..Job::default() };
             assert_eq!(job_json(&job)["error"]["kind"], json!(word));
         }

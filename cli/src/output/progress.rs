@@ -368,8 +368,12 @@ mod tests {
 
     #[test]
     fn the_jobs_own_error_is_left_to_its_end() {
-        let error =
-            JobError { kind: ErrorKind::Denied.into(), message: "1 script".into(), objections: Vec::new() };
+        let error = JobError {
+            kind: ErrorKind::Denied.into(),
+            message: "1 script".into(),
+            objections: Vec::new(),
+            cause: None,
+        };
         let own = log(LogLevel::Error, "denied: 1 script");
         let other = log(LogLevel::Error, "undo failed");
         let story = [

@@ -38,6 +38,7 @@ pub fn denied() -> Job {
         title: "start of web1".to_owned(),
         status: JobStatus::Error.into(),
         error: Some(JobError {
+            cause: None,
             kind: ErrorKind::Denied.into(),
             message: "denied by hooks on node1, node2".to_owned(),
             objections: vec![

@@ -111,7 +111,7 @@ pub enum Denial {
     Forbidden(String),
     /// The object does not exist, or the caller must not learn that it does.
     #[error("{0}")]
-    Unknown(String),
+    Unknown(crate::refusal::Refusal),
 }
 
 /// A caller with its present rights.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    CallId, CallStep, ENDING_MAX, Effect, Engine, ErrorKind, Input, Job, JobError, JobPhase, Level, LogEntry,
-    Now, Outcome, PRE_ATTEMPTS_MAX, Stage, Submission, operation_file::operation_file,
+    CallId, CallStep, ENDING_MAX, Effect, Engine, Input, Job, JobError, JobPhase, Level, LogEntry, Now,
+    Outcome, PRE_ATTEMPTS_MAX, Stage, Submission, operation_file::operation_file,
 };
 use crate::{
     hooks::{HookPhase, NodeAnswer},
@@ -86,8 +86,7 @@ impl Engine {
     }
 
     pub(super) fn refuse(&mut self, id: u64, refusal: &Refusal, now: Now) {
-        let message = refusal.to_string();
-        let error = JobError { kind: ErrorKind::Refused, message, objections: Vec::new() };
+        let error = JobError::refused(refusal.to_string(), self.jobs[&id].submission.op.cause_of(refusal));
         self.finish(id, Outcome::Error(error), now);
     }
 

@@ -6,7 +6,7 @@ use crate::{
     edit::Edit,
     hooks::HookPhase,
     model::CleanupId,
-    ops::{Refusal, survivors},
+    ops::survivors,
     text::on_node,
     uuids::with_names,
 };
@@ -115,7 +115,7 @@ impl Engine {
         for (id, check) in due {
             match check {
                 Ok(check) => self.send_retry(id, check),
-                Err(Refusal(why)) => self.keep_copy(id, &why),
+                Err(why) => self.keep_copy(id, &why.message),
             }
         }
     }

@@ -151,7 +151,11 @@ impl Engine {
             let limit = duration(deferral.deadline_ms.saturating_sub(deferral.since_ms));
             let message = format!("still deferred at the deadline of {limit} by {}", deferral.reason);
             let objections = self.pre_verdict(id, prepared, &job.pre).deferrals;
-            self.finish(id, Outcome::Error(JobError { kind: ErrorKind::Denied, message, objections }), now);
+            self.finish(
+                id,
+                Outcome::Error(JobError { kind: ErrorKind::Denied, message, objections, cause: None }),
+                now,
+            );
         } else if deferral.is_due(now) && !self.locks.knows(id) {
             self.request_locks(id, now);
         }
@@ -162,7 +166,7 @@ impl Engine {
         let job = &self.jobs[&id];
         let Some(first) = job.deferral.as_ref().and_then(|deferral| deferral.object) else { return Ok(()) };
         match object_uuid(&job.submission.op, self.cluster.as_ref()) {
-            Some(now) if now != first => Err(Refusal(format!(
+            Some(now) if now != first => Err(Refusal::conflict(format!(
                 "while the job was deferred, the name {} was given to another object (UUID {now}, not {first})",
                 job.submission.op.target()
             ))),

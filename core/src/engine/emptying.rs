@@ -32,12 +32,14 @@ impl Engine {
         for (other, _) in self.locks.holders().filter(|(other, _)| *other != id) {
             let Some(theirs) = self.jobs[&other].uncommitted_plan() else { continue };
             if let Some(Instance { name, primary, .. }) = conflict(cluster, plan, theirs) {
-                return Err(Refusal(format!(
+                return Err(Refusal::conflict(format!(
                     "job {other} is moving {name} to {primary}: try again when it has finished"
                 )));
             }
             if let Some(Instance { primary, .. }) = conflict(cluster, theirs, plan) {
-                return Err(Refusal(format!("job {other} is taking node {primary} into maintenance")));
+                return Err(Refusal::conflict(format!(
+                    "job {other} is taking node {primary} into maintenance"
+                )));
             }
         }
         Ok(())

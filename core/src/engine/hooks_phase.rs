@@ -240,7 +240,7 @@ impl Engine {
         } else if !verdict.objections.is_empty() {
             denied("denied by hooks", verdict.objections)
         } else if let Some(message) = verdict.master_unasked {
-            Outcome::Error(JobError { kind: ErrorKind::Failed, message, objections: Vec::new() })
+            Outcome::Error(JobError::new(ErrorKind::Failed, message))
         } else if !verdict.deferrals.is_empty() {
             denied("a dry run does not wait, and the job would be deferred by hooks", verdict.deferrals)
         } else if job.submission.dry_run {
@@ -301,7 +301,7 @@ pub(super) fn script_entry(class: Class, text: String) -> LogEntry {
 fn post_outcome(job: &Job, rules: &Rules, local: &NodeName, reports: &[NodeReport]) -> Outcome {
     if !job.left_out.is_empty() {
         let message = format!("{}; all other steps succeeded", job.left_out.join("; "));
-        return Outcome::Error(JobError { kind: ErrorKind::Failed, message, objections: Vec::new() });
+        return Outcome::Error(JobError::new(ErrorKind::Failed, message));
     }
     let is_part = job.submission.op.properties().post_hooks_decide;
     let objections = match is_part {

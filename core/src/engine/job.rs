@@ -540,7 +540,7 @@ impl Job {
                 format!("the master was restarted {INTERRUPTIONS_MAX} times at the same point of the job")
             }
         };
-        Outcome::Error(JobError { kind: ErrorKind::Interrupted, message, objections: Vec::new() })
+        Outcome::Error(JobError::new(ErrorKind::Interrupted, message))
     }
 
     /// For example `INSTANCE_START(web1)`, marked if it is a dry run.

@@ -39,8 +39,7 @@ impl Engine {
         }
         self.take_over(id);
         self.leave_work(id);
-        let error =
-            JobError { kind: ErrorKind::Interrupted, message: MESSAGE.to_owned(), objections: Vec::new() };
+        let error = JobError::new(ErrorKind::Interrupted, MESSAGE.to_owned());
         self.finish(id, Outcome::Error(error), now);
         true
     }

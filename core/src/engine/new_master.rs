@@ -105,7 +105,7 @@ impl Engine {
     pub(super) fn ask_on_new_master(&mut self, id: u64, now: Now) {
         // What a failover's scripts were told of the old master is wrong now.
         let prepared = if matches!(self.jobs[&id].submission.op, Op::MasterFailover(_)) {
-            Err(Refusal(format!("node {} has become the master in the meantime", self.local)))
+            Err(Refusal::conflict(format!("node {} has become the master in the meantime", self.local)))
         } else {
             self.prepare(id)
         };

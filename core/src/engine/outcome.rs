@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     hooks::{Objection, summaries},
     name_ranges::name_ranges,
+    refusal::Cause,
 };
 
 /// Most that scripts are told of an error, in bytes.
@@ -45,6 +46,9 @@ pub struct JobError {
     pub message: String,
     /// Everything that denied (hook rule R1).
     pub objections: Vec<Objection>,
+    /// Set for a refusal, and for a workflow that one has stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,10 +63,18 @@ pub enum Outcome {
 }
 
 impl JobError {
+    pub fn new(kind: ErrorKind, message: String) -> Self {
+        JobError { kind, message, objections: Vec::new(), cause: None }
+    }
+
+    pub(super) fn refused(message: String, cause: Cause) -> Self {
+        JobError { cause: Some(cause), ..JobError::new(ErrorKind::Refused, message) }
+    }
+
     /// Builds an error whose message is `what` followed by the nodes that objected.
     pub(super) fn of_hooks(kind: ErrorKind, what: &str, objections: Vec<Objection>) -> Self {
         let nodes: BTreeSet<&str> = objections.iter().map(|objection| objection.node.as_str()).collect();
-        JobError { kind, message: format!("{what} on {}", name_ranges(nodes)), objections }
+        JobError { kind, message: format!("{what} on {}", name_ranges(nodes)), objections, cause: None }
     }
 
     /// The whole of it, for people: the message, then each objection with the script's output.

@@ -38,11 +38,16 @@ impl Engine {
         let (op, context) = (&submission.op, &submission.context);
         let Some(project) = context.project.as_ref().filter(|_| context.is_confined) else { return Ok(None) };
         if cluster.project(project.uuid).is_none() {
-            return Err(Refusal(format!("project {} has been removed", project.name)));
+            return Err(Refusal::not_found(format!("project {} has been removed", project.name))
+                .about("project", &project.name));
         }
         for name in op.used_instances() {
             if cluster.instances.get(&name).is_none_or(|it| it.project != project.uuid) {
-                return Err(Refusal(format!("there is no instance {name} in project {}", project.name)));
+                return Err(Refusal::not_found(format!(
+                    "there is no instance {name} in project {}",
+                    project.name
+                ))
+                .about("instance", &name));
             }
         }
         let own = || cluster.exports_in(&BTreeSet::from([project.uuid]));
@@ -71,10 +76,10 @@ impl Engine {
             let (needed, used) = (needed.get(resource), used.get(resource));
             if needed > limit.saturating_sub(used) {
                 let [limit, used, needed] = [limit, used, needed].map(|amount| resource.show(amount));
-                return Err(Refusal(format!(
+                return Err(Refusal::quota_exceeded(format!(
                     "the quota of project {} is {limit}: it uses {used}, including running jobs, and this adds {needed}",
                     project.name
-                )));
+                )).about("project", &project.name));
             }
         }
         Ok(())

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Engine, ErrorKind, JobError, JobPhase, Level, LogEntry, Now, Outcome, Status};
+use super::{Engine, JobError, JobPhase, Level, LogEntry, Now, Outcome, Status};
 use crate::{
     locks::{LockWait, Locks, Slot},
     names::NodeName,
+    refusal::Refusal,
 };
 
 /// Most jobs that one job may depend on.
@@ -305,16 +306,16 @@ impl Engine {
 fn unmet(dependency: &Dependency, ending: Ending) -> Outcome {
     match ending {
         Ending::Canceled => Outcome::Canceled,
-        Ending::Success | Ending::Error => Outcome::Error(JobError {
-            kind: ErrorKind::Refused,
-            message: format!(
+        Ending::Success | Ending::Error => {
+            let why = Refusal::dependency_failed(format!(
                 "job {}, which this job depends on, finished with status {} (required: {})",
                 dependency.job,
                 ending.as_str(),
                 dependency.wanted()
-            ),
-            objections: Vec::new(),
-        }),
+            ))
+            .about("job", &dependency.job);
+            Outcome::Error(JobError::refused(why.message, why.cause))
+        }
     }
 }
 

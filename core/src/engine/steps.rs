@@ -231,7 +231,7 @@ impl Engine {
     }
 
     pub(super) fn step_failed(&mut self, id: u64, index: usize, message: String, now: Now) {
-        let error = JobError { kind: ErrorKind::Failed, message, objections: Vec::new() };
+        let error = JobError::new(ErrorKind::Failed, message);
         self.start_undo(id, index, Outcome::Error(error), now);
     }
 
@@ -242,7 +242,7 @@ impl Engine {
             && let Err(refusal) = condition.check(cluster)
         {
             return match plan.steps.len().checked_sub(1) {
-                Some(last) => self.step_failed(id, last, refusal.0, now),
+                Some(last) => self.step_failed(id, last, refusal.message, now),
                 None => self.refuse(id, &refusal, now),
             };
         }

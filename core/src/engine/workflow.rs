@@ -89,6 +89,7 @@ fn outcome_of(children: &[JobBrief]) -> Outcome {
         // A refusal and a denial promise that nothing has changed.
         let has_changes = children.iter().any(|child| child.committed);
         return Outcome::Error(JobError {
+            cause: error.cause.clone(),
             kind: if has_changes { ErrorKind::Failed } else { error.kind },
             message: format!("job {} ({}): {}", child.id, child.row.title_of(&child.target), error.message),
             objections: error.objections.clone(),

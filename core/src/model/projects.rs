@@ -8,7 +8,8 @@ use super::{Cluster, Export, Instance};
 use crate::{
     access::{Allowed, DEFAULT_PROJECT, Project, Resource, Usage},
     devices::Slot,
-    names::{self, ProjectName},
+    names::ProjectName,
+    refusal::Refusal,
 };
 
 static DEFAULT: LazyLock<Project> = LazyLock::new(|| {
@@ -32,11 +33,11 @@ impl Cluster {
         self.project(uuid).map_or("", |project| project.name.as_str())
     }
 
-    pub fn project_named(&self, name: &ProjectName) -> Result<&Project, String> {
+    pub fn project_named(&self, name: &ProjectName) -> Result<&Project, Refusal> {
         let known = || self.projects().map(|project| project.name.as_str());
         self.projects()
             .find(|it| it.name == *name)
-            .ok_or_else(|| names::unknown("project", name.as_str(), known()))
+            .ok_or_else(|| Refusal::unknown("project", name.as_str(), known()))
     }
 
     /// Returns the project of a backup, if that is known.

@@ -11,6 +11,7 @@ use crate::{
     access::{Access, Project, Record, Rights},
     certificates::ClientRole,
     names::{InstanceName, ProjectName},
+    refusal::Refusal,
     shared_map::SharedMap,
 };
 
@@ -23,10 +24,10 @@ impl Cluster {
     }
 
     /// Looks a project up among those of a caller.
-    pub fn visible_project(&self, rights: &Rights, name: &ProjectName) -> Result<&Project, String> {
+    pub fn visible_project(&self, rights: &Rights, name: &ProjectName) -> Result<&Project, Refusal> {
         let known = || self.projects_of(rights).map(|project| project.name.as_str());
         let found = self.projects_of(rights).find(|project| project.name == *name);
-        found.ok_or_else(|| crate::names::unknown("project", name.as_str(), known()))
+        found.ok_or_else(|| Refusal::unknown("project", name.as_str(), known()))
     }
 
     /// Returns a copy with some projects' objects, but without backups: see [`Cluster::exports_in`].

@@ -14,7 +14,7 @@ fn usable(ip: IpAddr) -> Result<(), Refusal> {
         IpAddr::V6(_) => false,
     };
     if ip.is_unspecified() || ip.is_multicast() || broadcast {
-        return Err(Refusal(format!("{ip} is not a host address")));
+        return Err(Refusal::invalid(format!("{ip} is not a host address")));
     }
     Ok(())
 }
@@ -47,7 +47,7 @@ pub(super) fn master_address_free(cluster: &Cluster, ip: IpAddr) -> Result<(), R
 
 fn not_the_masters(cluster: &Cluster, ip: IpAddr) -> Result<(), Refusal> {
     match &cluster.master_address {
-        Some(address) if address.ip.ip() == ip => Err(Refusal(format!("{ip} is the master address"))),
+        Some(address) if address.ip.ip() == ip => Err(Refusal::in_use(format!("{ip} is the master address"))),
         Some(_) | None => Ok(()),
     }
 }
@@ -55,7 +55,7 @@ fn not_the_masters(cluster: &Cluster, ip: IpAddr) -> Result<(), Refusal> {
 fn no_nodes(cluster: &Cluster, ip: IpAddr, but: Option<&NodeName>) -> Result<(), Refusal> {
     let mut others = cluster.nodes.values().filter(|node| Some(&node.name) != but);
     match others.find(|node| node.addresses().iter().any(|own| own.to_canonical() == ip)) {
-        Some(other) => Err(Refusal(format!("node {} already has the address {ip}", other.name))),
+        Some(other) => Err(Refusal::in_use(format!("node {} already has the address {ip}", other.name))),
         None => Ok(()),
     }
 }
@@ -63,7 +63,7 @@ fn no_nodes(cluster: &Cluster, ip: IpAddr, but: Option<&NodeName>) -> Result<(),
 fn no_instances(cluster: &Cluster, ip: IpAddr, but: Option<&InstanceName>) -> Result<(), Refusal> {
     match cluster.instances.with_ip(ip) {
         Some(other) if Some(&other.name) != but => {
-            Err(Refusal(format!("instance {} already has the address {ip}", other.name)))
+            Err(Refusal::in_use(format!("instance {} already has the address {ip}", other.name)))
         }
         Some(_) | None => Ok(()),
     }

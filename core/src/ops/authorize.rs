@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{InstanceAdd, Op, Refusal, Submitter, UserModify, backup, lookup};
+use super::{InstanceAdd, Op, Submitter, UserModify, backup, lookup};
 use crate::{
     access::{Caller, CallerKind, Denial, Need, Principal, Project, ProjectRef},
     certificates::ClientRole::{self, Admin, Operator},
@@ -16,10 +16,6 @@ pub struct Authorized {
     pub caller: Caller,
     /// The project in which it has that role, unless it has it on the whole cluster.
     pub confined_to: Option<ProjectRef>,
-}
-
-fn unknown(why: Refusal) -> Denial {
-    Denial::Unknown(why.0)
 }
 
 impl Op {
@@ -100,10 +96,10 @@ impl Op {
         let visible = reduced.as_ref().unwrap_or(cluster);
         self.write_out_names(visible);
         for name in self.used_instances() {
-            lookup::instance(visible, &name).map_err(unknown)?;
+            lookup::instance(visible, &name).map_err(Denial::Unknown)?;
         }
         if let Some((node, name)) = self.selected_backups() {
-            backup::remove::select(visible, name.as_str(), node, None).map_err(unknown)?;
+            backup::remove::select(visible, name.as_str(), node, None).map_err(Denial::Unknown)?;
         }
         if let Op::InstanceAdd(add) = self {
             add.choose_project(visible, who)?;
@@ -131,7 +127,7 @@ impl InstanceAdd {
             if let Some(path) = source.path() {
                 who.require(Need::Cluster(Operator), &format!("an import from the path {path}"))?;
             }
-            source.check(visible).map_err(unknown)?;
+            source.check(visible).map_err(Denial::Unknown)?;
         }
         let of_source = self.project_of_source(visible);
         let project = match (&self.project, of_source) {

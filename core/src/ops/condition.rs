@@ -32,6 +32,6 @@ impl Condition {
             }
             Condition::InService(_) | Condition::StillLost { .. } => return Ok(()),
         };
-        Err(Refusal(format!("node {name} {why}")))
+        Err(Refusal::wrong_state(format!("node {name} {why}")))
     }
 }

@@ -530,7 +530,9 @@ pub(crate) fn refused<O: super::Operation>(
 ) {
     match op.check(super::CheckInput { cluster, context, local, undone: &[], hosts: None }) {
         Ok(_) => panic!("{} of {} was not refused with {text:?}", O::ROW.op_id, op.target()),
-        Err(refusal) => assert!(refusal.0.contains(text), "{:?} does not hold {text:?}", refusal.0),
+        Err(refusal) => {
+            assert!(refusal.message.contains(text), "{:?} does not hold {text:?}", refusal.message)
+        }
     }
 }
 

@@ -59,7 +59,11 @@ pub(super) fn check_policy(
     }
     let group = cluster.group_of(&after.primary).map_or("", |group| group.name.as_str());
     let message = format!("{} violates the instance policy of group {group}: {}", after.name, new.join("; "));
-    if ignore { Ok(vec![message]) } else { Err(Refusal(format!("{message} (--ignore-ipolicy allows it)"))) }
+    if ignore {
+        Ok(vec![message])
+    } else {
+        Err(Refusal::policy_violation(format!("{message} (--ignore-ipolicy allows it)")))
+    }
 }
 
 /// Refuses an instance that sets `on_failure=recover` and could not be recovered, unless that was so `before`. One that
@@ -77,7 +81,7 @@ pub(super) fn check_recovery(
     let name = &after.name;
     match obstacle(after).filter(|new| before.and_then(obstacle).as_ref() != Some(new)) {
         None => Ok(None),
-        Some((why, true)) => Err(Refusal(format!("{name} cannot have on_failure=recover: {why}"))),
+        Some((why, true)) => Err(Refusal::invalid(format!("{name} cannot have on_failure=recover: {why}"))),
         Some((why, false)) => {
             Ok(Some(format!("{name} inherits on_failure=recover, but cannot be recovered: {why}")))
         }

@@ -9,42 +9,40 @@ use crate::{
     devices::{Device, DeviceRef},
     groups::{AllocPolicy, Group},
     model::{Cluster, Instance, Node, backup::BackupSchedule},
-    names::{self, GroupName, InstanceName, NodeName, OsName, ScheduleName},
+    names::{GroupName, InstanceName, NodeName, OsName, ScheduleName},
     os_image::OsImage,
 };
-
-/// Refuses an unknown name, with what may have been meant.
-pub(super) fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Refusal {
-    Refusal(names::unknown(what, name, known))
-}
 
 /// A node by its name, or a refusal with the nearest known name.
 pub(super) fn node<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
     let known = || cluster.nodes.keys().map(NodeName::as_str);
-    cluster.nodes.get(name).ok_or_else(|| unknown("node", name.as_str(), known()))
+    cluster.nodes.get(name).ok_or_else(|| Refusal::unknown("node", name.as_str(), known()))
 }
 
 /// A node that can be asked: known and not offline.
 pub(super) fn node_online<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
     let found = node(cluster, name)?;
     if found.offline {
-        return Err(Refusal(format!("node {name} is marked offline")));
+        return Err(Refusal::node_unavailable(format!("node {name} is marked offline")).about("node", name));
     }
     Ok(found)
 }
 
 /// Returns the time at which a node was declared lost, and refuses one that is not.
 pub(super) fn lost_since_ms(cluster: &Cluster, name: &NodeName) -> Result<u64, Refusal> {
-    node(cluster, name)?.lost_since_ms().ok_or_else(|| Refusal(format!("node {name} is not marked lost")))
+    node(cluster, name)?
+        .lost_since_ms()
+        .ok_or_else(|| Refusal::wrong_state(format!("node {name} is not marked lost")))
 }
 
 /// A node that can hold disks, guests and exports: online, and not one that runs hooks only.
 pub(super) fn node_with_disks<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
     let found = node_online(cluster, name)?;
     if found.hooks_only {
-        return Err(Refusal(format!(
+        return Err(Refusal::node_unavailable(format!(
             "node {name} runs hooks only and cannot hold instances, disks or exports"
-        )));
+        ))
+        .about("node", name));
     }
     Ok(found)
 }
@@ -53,7 +51,10 @@ pub(super) fn node_with_disks<'a>(cluster: &'a Cluster, name: &NodeName) -> Resu
 pub(super) fn node_not_drained<'a>(cluster: &'a Cluster, name: &NodeName) -> Result<&'a Node, Refusal> {
     let found = node_with_disks(cluster, name)?;
     if found.drained {
-        return Err(Refusal(format!("node {name} is drained and accepts no new instances")));
+        return Err(Refusal::node_unavailable(format!(
+            "node {name} is drained and accepts no new instances"
+        ))
+        .about("node", name));
     }
     Ok(found)
 }
@@ -68,7 +69,7 @@ pub(super) fn node_for_instances<'a>(cluster: &'a Cluster, name: &NodeName) -> R
 /// An instance by its name, or a refusal with the nearest known name.
 pub(super) fn instance<'a>(cluster: &'a Cluster, name: &InstanceName) -> Result<&'a Instance, Refusal> {
     let known = || cluster.instances.keys().map(InstanceName::as_str);
-    cluster.instances.get(name).ok_or_else(|| unknown("instance", name.as_str(), known()))
+    cluster.instances.get(name).ok_or_else(|| Refusal::unknown("instance", name.as_str(), known()))
 }
 
 /// Returns the index of a disk or a NIC among the `devices` of an instance.
@@ -80,7 +81,8 @@ pub(super) fn device<D: Device>(
     wanted.find(devices).ok_or_else(|| {
         let labels: Vec<String> = devices.iter().enumerate().map(|(index, it)| it.label(index)).collect();
         let known = if labels.is_empty() { "none".to_owned() } else { labels.join(", ") };
-        Refusal(format!("instance {instance} has no {} {wanted}; it has {known}", D::KIND))
+        Refusal::not_found(format!("instance {instance} has no {} {wanted}; it has {known}", D::KIND))
+            .about(D::KIND, wanted)
     })
 }
 
@@ -93,13 +95,13 @@ pub(super) fn volume(instance: &Instance, wanted: &DeviceRef) -> Result<usize, R
 /// Returns an uploaded image by its name.
 pub(super) fn image<'a>(cluster: &'a Cluster, name: &OsName) -> Result<&'a OsImage, Refusal> {
     let known = || cluster.images.keys().map(OsName::as_str);
-    cluster.images.get(name).ok_or_else(|| unknown("image", name.as_str(), known()))
+    cluster.images.get(name).ok_or_else(|| Refusal::unknown("image", name.as_str(), known()))
 }
 
 /// A group by its name, or a refusal with the nearest known name.
 pub(super) fn group<'a>(cluster: &'a Cluster, name: &GroupName) -> Result<&'a Group, Refusal> {
     let known = || cluster.groups.values().map(|group| group.name.as_str());
-    cluster.group_named(name).ok_or_else(|| unknown("group", name.as_str(), known()))
+    cluster.group_named(name).ok_or_else(|| Refusal::unknown("group", name.as_str(), known()))
 }
 
 pub(super) fn group_uuids(cluster: &Cluster, names: &[GroupName]) -> Result<BTreeSet<Uuid>, Refusal> {
@@ -109,7 +111,7 @@ pub(super) fn group_uuids(cluster: &Cluster, names: &[GroupName]) -> Result<BTre
 /// Refuses a name that a group has.
 pub(super) fn group_name_free(cluster: &Cluster, name: &GroupName) -> Result<(), Refusal> {
     match cluster.group_named(name) {
-        Some(_) => Err(Refusal(format!("group {name} already exists"))),
+        Some(_) => Err(Refusal::already_exists(format!("group {name} already exists")).about("group", name)),
         None => Ok(()),
     }
 }
@@ -117,10 +119,13 @@ pub(super) fn group_name_free(cluster: &Cluster, name: &GroupName) -> Result<(),
 /// Refuses a node whose group gets no new instances.
 pub(super) fn allocatable(cluster: &Cluster, node: &Node) -> Result<(), Refusal> {
     match cluster.groups.get(&node.group) {
-        Some(Group { name, alloc_policy: AllocPolicy::Unallocable, .. }) => Err(Refusal(format!(
-            "node {} is in group {name}, which is unallocable and accepts no new instances",
-            node.name
-        ))),
+        Some(Group { name, alloc_policy: AllocPolicy::Unallocable, .. }) => {
+            Err(Refusal::node_unavailable(format!(
+                "node {} is in group {name}, which is unallocable and accepts no new instances",
+                node.name
+            ))
+            .about("node", &node.name))
+        }
         Some(Group { alloc_policy: AllocPolicy::Preferred | AllocPolicy::LastResort, .. }) | None => Ok(()),
     }
 }
@@ -132,5 +137,8 @@ pub(super) fn node_names<'a>(nodes: impl Iterator<Item = &'a NodeName>) -> Strin
 
 pub(super) fn schedule<'a>(cluster: &'a Cluster, name: &ScheduleName) -> Result<&'a BackupSchedule, Refusal> {
     let known = || cluster.backup_schedules.keys().map(ScheduleName::as_str);
-    cluster.backup_schedules.get(name).ok_or_else(|| unknown("backup schedule", name.as_str(), known()))
+    cluster
+        .backup_schedules
+        .get(name)
+        .ok_or_else(|| Refusal::unknown("backup schedule", name.as_str(), known()))
 }

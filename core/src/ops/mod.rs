@@ -65,6 +65,7 @@ mod mirror;
 mod needs;
 mod network;
 mod node;
+mod object;
 mod os;
 mod placing;
 mod plan;
@@ -88,6 +89,7 @@ mod volumes;
 pub use crate::{
     amounts::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX},
     change::{Change, IpChange},
+    refusal::Refusal,
 };
 pub use condition::Condition;
 pub use context::{PendingNode, SubmitContext};
@@ -225,20 +227,15 @@ fn target_or_cluster(target: &str) -> &str {
     if target.is_empty() { "the cluster" } else { target }
 }
 
-/// The reason why an operation cannot start. Clients print it after `cannot ACTION TARGET: `.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Refusal(pub String);
-
 impl From<EnvError> for Refusal {
     fn from(error: EnvError) -> Self {
-        Refusal(error.to_string())
+        Refusal::invalid(error.to_string())
     }
 }
 
 impl From<ParamError> for Refusal {
     fn from(error: ParamError) -> Self {
-        Refusal(error.0)
+        Refusal::invalid(error.0)
     }
 }
 

@@ -129,7 +129,7 @@ impl FollowUp {
     /// Refuses more follow-ups than one commit may create.
     pub(super) fn check_count(count: usize) -> Result<(), Refusal> {
         if count > Self::COUNT_MAX {
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "{count} jobs would be needed, but at most {} can be submitted at once",
                 Self::COUNT_MAX
             )));

@@ -57,14 +57,14 @@ pub(super) fn instance_reachable<'a>(
 ) -> Result<&'a Instance, Refusal> {
     let found = lookup::instance(cluster, name)?;
     lookup::node_with_disks(cluster, &found.primary)
-        .map_err(|why| Refusal(format!("the primary node of {name} is unavailable: {why}")))?;
+        .map_err(|why| why.reworded(format!("the primary node of {name} is unavailable: {why}")))?;
     Ok(found)
 }
 
 /// Refuses what can't be done while the guest runs.
 pub(super) fn refuse_up(instance: &Instance) -> Result<(), Refusal> {
     if instance.up {
-        return Err(Refusal(format!("instance {} is up: shut it down first", instance.name)));
+        return Err(Refusal::wrong_state(format!("instance {} is up: shut it down first", instance.name)));
     }
     Ok(())
 }
@@ -76,7 +76,7 @@ pub(super) fn shutdown_timeout_ms(requested_s: Option<u32>) -> u64 {
 
 pub(super) fn check_shutdown_timeout(requested_s: Option<u32>) -> Result<(), Refusal> {
     match requested_s {
-        Some(seconds) if seconds > SHUTDOWN_TIMEOUT_S_MAX => Err(Refusal(format!(
+        Some(seconds) if seconds > SHUTDOWN_TIMEOUT_S_MAX => Err(Refusal::invalid(format!(
             "the shutdown timeout must be at most {SHUTDOWN_TIMEOUT_S_MAX} seconds, not {seconds}"
         ))),
         Some(_) | None => Ok(()),
@@ -182,27 +182,28 @@ pub(super) fn next_primary(
     match (instance.template.reach(), named) {
         (Reach::Primary, _) => {
             let template = instance.template.as_str();
-            Err(Refusal(format!(
+            Err(Refusal::wrong_state(format!(
                 "the disks of {name} are not mirrored (template {template}) and exist only on {primary}: add a mirror first, or \
                  copy them elsewhere with gnt-instance move -n NODE, or migrate --copy-disks"
             )))
         }
         (Reach::Secondary, named) => {
-            let secondary = secondary(instance)
-                .ok_or_else(|| Refusal(format!("{name} has no secondary node: add a mirror first")))?;
+            let secondary = secondary(instance).ok_or_else(|| {
+                Refusal::wrong_state(format!("{name} has no secondary node: add a mirror first"))
+            })?;
             match named {
-                Some(node) if *node != secondary => Err(Refusal(format!(
+                Some(node) if *node != secondary => Err(Refusal::invalid(format!(
                     "the replicas of {name} are on {secondary}, not on {node}: gnt-instance replace-disks -n {node} \
                      moves them there"
                 ))),
                 Some(_) | None => Ok(secondary),
             }
         }
-        (Reach::AnyNode, None) => Err(Refusal(format!(
+        (Reach::AnyNode, None) => Err(Refusal::invalid(format!(
             "{name} has no secondary node and can run on any node: specify one with -n NODE"
         ))),
         (Reach::AnyNode, Some(node)) if node == primary => {
-            Err(Refusal(format!("{name} is already on node {node}")))
+            Err(Refusal::wrong_state(format!("{name} is already on node {node}")))
         }
         (Reach::AnyNode, Some(node)) => {
             lookup::allocatable(cluster, lookup::node_with_disks(cluster, node)?)?;

@@ -41,10 +41,13 @@ pub fn cluster_for<'a>(
     match (cluster, new_cluster) {
         (Some(cluster), None) => Ok(cluster),
         (None, Some(new)) => Ok(new),
-        (Some(cluster), Some(_)) => {
-            Err(Refusal(format!("this host is already the master of cluster {}", cluster.name)))
+        (Some(cluster), Some(_)) => Err(Refusal::already_exists(format!(
+            "this host is already the master of cluster {}",
+            cluster.name
+        ))),
+        (None, None) => {
+            Err(Refusal::wrong_state("this host has no cluster: run `gnt-cluster init`".to_owned()))
         }
-        (None, None) => Err(Refusal("this host has no cluster: run `gnt-cluster init`".to_owned())),
     }
 }
 
@@ -120,12 +123,12 @@ pub(super) fn check_plan(given: CheckInput<'_>, row: &Row, target: &str, plan: &
         && uses_disks
         && allowed.iter().all(|it| it.op_id != row.op_id)
     {
-        return Err(Refusal(format!(
+        return Err(Refusal::wrong_state(format!(
             "its disks are active: run gnt-instance deactivate-disks {target} first"
         )));
     }
     match plan.claim().filter(|after| before.is_none_or(|before| before.volumes().ne(after.volumes()))) {
-        Some(after) => cluster.check_pools(after).map_err(Refusal),
+        Some(after) => cluster.check_pools(after).map_err(Refusal::invalid),
         None => Ok(()),
     }
 }

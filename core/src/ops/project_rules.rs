@@ -22,7 +22,7 @@ impl InstanceAdd {
 
     pub(super) fn project_in<'a>(&self, cluster: &'a Cluster) -> Result<&'a Project, Refusal> {
         match &self.project {
-            Some(name) => cluster.project_named(name).map_err(Refusal),
+            Some(name) => cluster.project_named(name),
             None => Ok(self
                 .project_of_source(cluster)
                 .or(cluster.project(DEFAULT_PROJECT))
@@ -90,7 +90,8 @@ pub(super) fn check(
     let before = before.filter(|before| before.project == after.project);
     let had = before.map(|before| forbidden(cluster, project, before)).unwrap_or_default();
     if let Some(what) = forbidden(cluster, project, after).iter().find(|what| !had.contains(what)) {
-        return Err(Refusal(format!("project {} may not use {what}", project.name)));
+        return Err(Refusal::policy_violation(format!("project {} may not use {what}", project.name))
+            .about("project", &project.name));
     }
     if given.context.is_confined {
         check_nics(cluster, before, after)?;
@@ -134,7 +135,7 @@ fn check_nics(cluster: &Cluster, before: Option<&Instance>, after: &Instance) ->
     for (index, nic) in after.nics.iter().enumerate() {
         let was = before.and_then(|it| unconfined(cluster, it, it.nics.iter().find(|old| old.id == nic.id)?));
         if unconfined(cluster, after, nic).is_some_and(|now| Some(now) != was) {
-            return Err(Refusal(format!(
+            return Err(Refusal::policy_violation(format!(
                 "NIC {index} must be connected to a network of the project, or be in user mode with restrict=true"
             )));
         }
@@ -154,7 +155,7 @@ fn check_shrinking(
         [Resource::MemoryMib, Resource::Vcpus].into_iter().filter(|it| project.quota.contains_key(it));
     limited.find(|it| freed.get(*it) > 0).map_or(Ok(()), |resource| {
         let amount = resource.show(freed.get(resource));
-        Err(Refusal(format!(
+        Err(Refusal::wrong_state(format!(
             "its guest would keep {amount} that the quota no longer counts: shut it down first"
         )))
     })

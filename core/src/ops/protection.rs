@@ -27,7 +27,7 @@ pub(super) fn check(
         |after: &Instance| before.disks.iter().any(|disk| after.disks.iter().all(|it| it.id != disk.id));
     let discards = DESTRUCTIVE.iter().any(|it| it.op_id == row.op_id) || plan.claim().is_some_and(loses_disk);
     if discards && cluster.be_of(before).protected {
-        return Err(Refusal(format!(
+        return Err(Refusal::protected(format!(
             "it is protected: first run gnt-instance modify -B protected=false {}",
             before.name
         )));

@@ -39,7 +39,7 @@ pub(super) fn add_checks(plan: &mut Plan, cluster: &Cluster, before: &Instance) 
         let Some(new) = after.disks.iter().find(|it| it.id == old.id) else { continue };
         if let Some((node, volume)) = survivor(plan, before, old, new) {
             lookup::node_online(cluster, node).map_err(|why| {
-                Refusal(format!(
+                why.reworded(format!(
                     "the copy of disk {} that would remain cannot be checked, because {why}; bring that node back, or \
                      fail the instance over first",
                     old.label(index)

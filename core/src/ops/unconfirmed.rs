@@ -26,7 +26,7 @@ pub(super) fn check(plan: &mut Plan, cluster: &Cluster, instance: &Instance) -> 
     }
     if lookup::node_online(cluster, &instance.primary).is_ok() {
         let calls_nodes = !plan.steps.is_empty() || !plan.cleanups.is_empty();
-        return if calls_nodes { Err(Refusal(Unconfirmed::REASON.to_owned())) } else { Ok(()) };
+        return if calls_nodes { Err(Refusal::wrong_state(Unconfirmed::REASON.to_owned())) } else { Ok(()) };
     }
     if plan.claim().is_some_and(|after| after.primary != instance.primary) {
         plan.warnings.push(format!(
@@ -43,5 +43,9 @@ pub(super) fn check_repair(cluster: &Cluster, locks: &Locks) -> Result<(), Refus
     let is_locked =
         |it: &Instance| locks.iter().any(|(name, _)| name == LockName::Instance(&it.name).to_string());
     let mut unconfirmed = cluster.instances.values().filter(|it| cluster.is_unconfirmed(it));
-    if unconfirmed.any(is_locked) { Err(Refusal(Unconfirmed::REASON.to_owned())) } else { Ok(()) }
+    if unconfirmed.any(is_locked) {
+        Err(Refusal::wrong_state(Unconfirmed::REASON.to_owned()))
+    } else {
+        Ok(())
+    }
 }

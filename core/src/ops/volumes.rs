@@ -105,11 +105,13 @@ pub(super) fn check_unused(
     if let Some(owner) =
         cluster.instances.values().chain([instance]).find(|it| it.owned_volumes().any(is_same))
     {
-        return Err(Refusal(format!("volume {id} already belongs to instance {}", owner.name)));
+        return Err(Refusal::in_use(format!("volume {id} already belongs to instance {}", owner.name)));
     }
     let removes = |call: &Call| matches!(call, Call::Node(node, NodeCall::DiskRemove { disk }) if is_same((node, disk)));
     if cluster.cleanups.values().any(|cleanup| removes(&cleanup.call)) {
-        return Err(Refusal(format!("volume {id} belonged to a removed disk, and is about to be deleted")));
+        return Err(Refusal::in_use(format!(
+            "volume {id} belonged to a removed disk, and is about to be deleted"
+        )));
     }
     Ok(())
 }

@@ -109,7 +109,8 @@ impl Size {
         let pool = cluster
             .filter(|_| template.has_disks())
             .map(|it| it.pools.choose(&VolumeRequest::default(), template, Uuid::nil()))
-            .transpose()?;
+            .transpose()
+            .map_err(|why| ParamError(why.message))?;
         Ok(Size {
             template,
             pool: cluster.zip(pool).and_then(|(cluster, pool)| {

@@ -13,7 +13,7 @@ use super::{
     kind::PoolKind,
     params::{PoolParam, PoolParams, Syntax},
 };
-use crate::{disk_template::DiskTemplate, names, params::ParamError};
+use crate::{disk_template::DiskTemplate, params::ParamError, refusal::Refusal};
 
 /// All pools are one record, and the master polls each of them.
 const POOLS_MAX: usize = 256;
@@ -166,14 +166,9 @@ impl Pools {
     }
 
     /// Returns a pool, or an error with the nearest known name.
-    pub fn named(&self, name: &PoolName) -> Result<&Pool, ParamError> {
-        self.get(name).ok_or_else(|| {
-            ParamError(names::unknown(
-                "storage pool",
-                name.as_str(),
-                self.iter().map(|pool| pool.name.as_str()),
-            ))
-        })
+    pub fn named(&self, name: &PoolName) -> Result<&Pool, Refusal> {
+        let known = || self.iter().map(|pool| pool.name.as_str());
+        self.get(name).ok_or_else(|| Refusal::unknown("storage pool", name.as_str(), known()))
     }
 
     /// Adds or replaces a pool that is not built in. The first pool of a template becomes its default.
@@ -207,7 +202,7 @@ impl Pools {
     }
 
     pub fn set_default(&mut self, template: DiskTemplate, name: &PoolName) -> Result<(), ParamError> {
-        let pool = self.named(name)?;
+        let pool = self.named(name).map_err(|why| ParamError(why.message))?;
         if !serves(pool, template) {
             let possible =
                 DiskTemplate::ALL.into_iter().filter(|it| serves(pool, *it)).map(DiskTemplate::as_str);

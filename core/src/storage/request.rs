@@ -10,7 +10,7 @@ use super::{
     pools::{Pool, PoolName, Pools},
     volume::{VolumeId, VolumeRef},
 };
-use crate::{disk_template::DiskTemplate, params::ParamError};
+use crate::{disk_template::DiskTemplate, params::ParamError, refusal::Refusal};
 
 /// The keys of `--disk` that say where its volume is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,13 +104,13 @@ impl Pools {
         request: &VolumeRequest,
         template: DiskTemplate,
         group: Uuid,
-    ) -> Result<&Pool, ParamError> {
+    ) -> Result<&Pool, Refusal> {
         let pool = match &request.pool {
             Some(name) => self.named(name)?,
             None => self.find(request, template, group)?,
         };
         if let Some((name, _)) = request.params.iter().find(|_| !pool.kind.passes_params) {
-            return Err(ParamError(format!(
+            return Err(Refusal::invalid(format!(
                 "unknown disk parameter {name}: pool {} has no provider to pass it to",
                 pool.name
             )));
@@ -118,7 +118,7 @@ impl Pools {
         if !request.matches(pool) {
             let params =
                 Vec::from_iter(pool.params.iter().map(|(name, value)| format!("{name}={value}"))).join(",");
-            return Err(ParamError(format!(
+            return Err(Refusal::invalid(format!(
                 "the disk's parameters contradict those of pool {} ({params})",
                 pool.name
             )));
@@ -126,12 +126,7 @@ impl Pools {
         Ok(pool)
     }
 
-    fn find(
-        &self,
-        request: &VolumeRequest,
-        template: DiskTemplate,
-        group: Uuid,
-    ) -> Result<&Pool, ParamError> {
+    fn find(&self, request: &VolumeRequest, template: DiskTemplate, group: Uuid) -> Result<&Pool, Refusal> {
         let kind = request.selector.as_ref().map(|(kind, _)| *kind);
         let own = kind.map_or(template, |kind| kind.template);
         let defaults = [template, own].into_iter().filter_map(|template| self.default_for(template));
@@ -147,7 +142,7 @@ impl Pools {
                     format!("{}=NAME", kind.params[0].name),
                 ),
             };
-            ParamError(format!(
+            Refusal::invalid(format!(
                 "there is no storage pool {what}: add one with gnt-storage add POOL {} {param}",
                 kind.name
             ))

@@ -17,7 +17,7 @@ fn chosen(pools: &Pools, template: &str, settings: &str) -> String {
     let request = VolumeRequest::take(&mut pairs, |_| false).unwrap();
     assert_eq!(VolumeRequest::take(&mut request.to_pairs(), |_| false).unwrap(), request);
     let pool = pools.choose(&request, DiskTemplate::parse(template).unwrap(), Uuid::nil());
-    pool.map_or_else(|error| error.0, |pool| pool.name.to_string())
+    pool.map_or_else(|error| error.message, |pool| pool.name.to_string())
 }
 
 #[test]

@@ -52,7 +52,7 @@ fn siblings_are_admitted_in_order_and_delay_no_repair() {
     handle(Input::Cancel(2));
     handle(Input::Cancel(3));
     assert_eq!(handle(Input::Admitted(2, Ok(Admitted::as_is(start())))), [(4, false)]);
-    assert_eq!(handle(Input::Admitted(4, Err(Refusal("no QEMU".to_owned())))), [(5, false)]);
+    assert_eq!(handle(Input::Admitted(4, Err(Refusal::other("no QEMU".to_owned())))), [(5, false)]);
     assert_eq!(engine.job(4).unwrap().brief().error.unwrap().message, "no QEMU");
     assert_eq!(engine.locks().holders().count(), 0);
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use muster_host::lock;
-use muster_proto::transport::{no_master, not_a_candidate, not_the_master};
+use muster_proto::transport::{no_master, not_a_candidate, redirect};
 use muster_replica::{Contact, Replica, State};
 use tokio::{
     runtime::Handle,
@@ -48,7 +48,7 @@ impl Candidate {
         let state = self.state();
         match self.leader() {
             _ if state.members.is_empty() => not_a_candidate(),
-            Some(leader) => not_the_master(&format!("{} ({})", leader.node, leader.address)),
+            Some(leader) => redirect(leader.node.as_str(), &leader.address.to_string()),
             None => no_master(state.leaderless_since.map(|since| since.elapsed()).unwrap_or_default()),
         }
     }

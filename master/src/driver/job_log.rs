@@ -270,7 +270,7 @@ mod tests {
 
     fn failed(id: u64) -> Arc<Job> {
         let message = format!("message of {id}");
-        job(id, Some(Outcome::Error(JobError { kind: ErrorKind::Failed, message, objections: Vec::new() })))
+        job(id, Some(Outcome::Error(JobError::new(ErrorKind::Failed, message))))
     }
 
     #[test]

@@ -150,7 +150,7 @@ mod tests {
         let instance = InstanceName::parse("db1").unwrap();
         let mut job = Job::new(Submission::example(id, Op::InstanceStart(InstanceStart::new(instance))));
         let message = format!("message of {id}");
-        let error = JobError { kind: ErrorKind::Refused, message, objections: Vec::new() };
+        let error = JobError::new(ErrorKind::Refused, message);
         job.phase = JobPhase::Done { outcome: Outcome::Error(error), prepared: None };
         job
     }

@@ -8,6 +8,7 @@ use muster_core::{
 };
 use muster_proto::{
     convert::access as convert,
+    transport::refusal_status,
     v1::{self, access_service_server::AccessService},
 };
 use tonic::{Request, Response, Status};
@@ -55,7 +56,9 @@ impl AccessService for AccessGrpc {
         let named = |name: &String| {
             let name =
                 ProjectName::parse(name).map_err(|error| Status::invalid_argument(error.to_string()))?;
-            let project = cluster.visible_project(rights, &name).map_err(Status::not_found)?;
+            let project = cluster
+                .visible_project(rights, &name)
+                .map_err(|why| refusal_status(tonic::Code::NotFound, why))?;
             let nodes = cluster
                 .nodes
                 .values()

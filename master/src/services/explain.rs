@@ -23,6 +23,7 @@ use muster_proto::{
         hooks::version_to_wire,
         operation::{Submit, submit},
     },
+    transport::unmet,
     v1,
 };
 use tonic::Status;
@@ -125,7 +126,7 @@ fn submitter(
 }
 
 fn refused(why: Refusal) -> Status {
-    Status::failed_precondition(format!("refused: {why}"))
+    unmet(why.reworded(format!("refused: {why}")))
 }
 
 /// The old master gives the office to a candidate alone, whatever the operation's own check says.
@@ -133,9 +134,11 @@ fn candidate_only(op: &Op, cluster: &Cluster) -> Result<(), Refusal> {
     let Op::MasterFailover(failover) = op else { return Ok(()) };
     let name = &failover.new_master;
     match cluster.nodes.get(name) {
-        Some(node) if !node.master_candidate && *name != cluster.master => Err(Refusal(format!(
-            "node {name} is not a master candidate; to make it one, an admin can run: gnt-node modify --master-candidate yes {name}"
-        ))),
+        Some(node) if !node.master_candidate && *name != cluster.master => {
+            Err(Refusal::wrong_state(format!(
+                "node {name} is not a master candidate; to make it one, an admin can run: gnt-node modify --master-candidate yes {name}"
+            )))
+        }
         Some(_) | None => Ok(()),
     }
 }

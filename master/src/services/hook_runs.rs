@@ -122,7 +122,7 @@ impl HookRuns {
             return Ok(view.job);
         }
         let found = self.handle.finished_job(id).await?;
-        found.ok_or_else(|| Status::not_found(format!("there is no job {id}")))
+        found.ok_or_else(|| super::job_access::unknown(id))
     }
 }
 

@@ -2,15 +2,21 @@
 
 use std::sync::Arc;
 
-use muster_core::{access::Need, certificates::ClientRole::Operator, engine::JobBrief};
-use muster_proto::v1::{self, job_event::Event};
+use muster_core::{access::Need, certificates::ClientRole::Operator, engine::JobBrief, refusal::Refusal};
+use muster_proto::{
+    transport::refusal_status,
+    v1::{self, job_event::Event},
+};
 use tonic::Status;
 
 use super::access::{Call, denied};
 use crate::{driver::view::View, leader::cluster_handle::ClusterHandle};
 
 pub(super) fn unknown(id: u64) -> Status {
-    Status::not_found(format!("there is no job {id}"))
+    refusal_status(
+        tonic::Code::NotFound,
+        Refusal::not_found(format!("there is no job {id}")).about("job", &id),
+    )
 }
 
 pub(super) fn listed(view: &View, id: u64) -> Option<Arc<JobBrief>> {

@@ -6,13 +6,15 @@ use muster_core::{
     access::{CallerKind, Need},
     certificates::ClientRole,
     engine::JobBrief,
-    ops::{Authorized, Findings, cluster_for},
+    ops::{Authorized, Findings, Op, cluster_for},
+    refusal::Refusal,
 };
 use muster_proto::{
     convert::{self, operation::Submit},
+    transport::{refusal_of, refusal_status, unmet, with_cause},
     v1::{self, operation_service_server::OperationService},
 };
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 use uuid::Uuid;
 
 use super::access::{Call, denied};
@@ -41,7 +43,9 @@ impl OperationService for Operations {
             Err(refusal) => {
                 let first = first_job(&master.term.handle.view, &call.user(), &submit.request_id);
                 let first = first.filter(|job| job.request_digest == request_digest && call.sees_job(job));
-                return first.map(|job| Response::new(v1::SubmitResponse { job_id: job.id })).ok_or(refusal);
+                return first
+                    .map(|job| Response::new(v1::SubmitResponse { job_id: job.id }))
+                    .ok_or_else(|| named(&submit.op, refusal));
             }
         };
         let mut request = driver::Request {
@@ -66,17 +70,25 @@ impl OperationService for Operations {
             Ok(findings) => request.findings = Some(findings),
             // Its first job may be the reason.
             Err(_) if first_job(&master.term.handle.view, &request.user, &request.request_id).is_some() => {}
-            Err(refusal) if call.is_confined() => {
-                let mut message = refusal.message().to_owned();
-                call.conceal(&request.op.target(), [&mut message]);
-                return Err(Status::new(refusal.code(), message));
-            }
-            Err(refusal) => return Err(refusal),
+            Err(status) => return Err(refusal_for(&call, &request.op, status)),
         }
         let result =
             master.term.handle.ask(|reply| driver::Command::Submit(Box::new(request), reply)).await?;
         Ok(Response::new(v1::SubmitResponse { job_id: result.map_err(|why| refused(&why))? }))
     }
+}
+
+/// Names the operation's target as the object of a refusal that names none.
+pub(super) fn named(op: &Op, status: Status) -> Status {
+    let cause = op.cause_of(&refusal_of(&status));
+    with_cause(status, &cause)
+}
+
+/// Returns admission's refusal as the caller may see it.
+fn refusal_for(call: &Call, op: &Op, status: Status) -> Status {
+    let mut message = status.message().to_owned();
+    call.conceal(&op.target(), [&mut message]);
+    named(op, Status::with_metadata(status.code(), message, status.metadata().clone()))
 }
 
 async fn authorize(term: &LeaderState, call: &Call, submit: &mut Submit) -> Result<Authorized, Status> {
@@ -99,8 +111,7 @@ async fn authorize(term: &LeaderState, call: &Call, submit: &mut Submit) -> Resu
 async fn admit(term: &LeaderState, request: &mut driver::Request) -> Result<Findings, Status> {
     term.handle.check_takes_jobs()?;
     if let Some(cluster) = term.handle.view.cluster() {
-        cluster_for(Some(&cluster), request.new_cluster.as_deref())
-            .map_err(|why| Status::failed_precondition(why.0))?;
+        cluster_for(Some(&cluster), request.new_cluster.as_deref()).map_err(unmet)?;
     }
     admission::admit(term, &mut request.op).await
 }
@@ -126,13 +137,14 @@ fn refused(why: &SubmitRefusal) -> Status {
     let text = why.to_string();
     match why {
         SubmitRefusal::Full(_) | SubmitRefusal::ProjectFull(_) => Status::resource_exhausted(text),
-        SubmitRefusal::UnknownJob(_) => Status::not_found(text),
-        SubmitRefusal::ReusedId { .. } => Status::already_exists(text),
-        SubmitRefusal::Drained
-        | SubmitRefusal::Filtered(_)
-        | SubmitRefusal::Ended { .. }
-        | SubmitRefusal::Cycle(_)
-        | SubmitRefusal::RepairDepends(_) => Status::failed_precondition(text),
+        SubmitRefusal::UnknownJob(job) => super::job_access::unknown(*job),
+        SubmitRefusal::ReusedId { job, .. } => {
+            refusal_status(Code::AlreadyExists, Refusal::conflict(text).about("job", job))
+        }
+        SubmitRefusal::Drained => unmet(Refusal::busy(text)),
+        SubmitRefusal::Filtered(filter) => unmet(Refusal::policy_violation(text).about("job filter", filter)),
+        SubmitRefusal::Ended { job, .. } => unmet(Refusal::dependency_failed(text).about("job", job)),
+        SubmitRefusal::Cycle(_) | SubmitRefusal::RepairDepends(_) => unmet(Refusal::invalid(text)),
         SubmitRefusal::Store(_) => Status::data_loss(text),
     }
 }

@@ -9,7 +9,7 @@ use muster_core::{
     names::NodeName,
     storage::{Pool, PoolName},
 };
-use muster_proto::v1;
+use muster_proto::{transport::refusal_status, v1};
 use tonic::Status;
 
 use crate::leader::{
@@ -28,8 +28,9 @@ pub(super) async fn list(
 ) -> Result<v1::ListPoolsResponse, Status> {
     let named = |name: &String| {
         PoolName::parse(name)
+            .map_err(Into::into)
             .and_then(|name| cluster.pools.named(&name))
-            .map_err(|why| Status::not_found(why.0))
+            .map_err(|why| refusal_status(tonic::Code::NotFound, why))
     };
     let mut pools = request.names.iter().map(named).collect::<Result<Vec<_>, _>>()?;
     if pools.is_empty() {

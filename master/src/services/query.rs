@@ -8,12 +8,14 @@ use std::{collections::BTreeMap, sync::Arc};
 use muster_core::{
     locks::LockMode,
     model::{Cluster, Instance, InstancesByNode, MainPools, Node},
-    names::{self, InstanceName, NodeName},
+    names::{InstanceName, NodeName},
     placement::limits_of,
+    refusal::Refusal,
 };
 use muster_host::wall_clock_ms;
 use muster_proto::{
     convert::{decode_spec, host::host_facts, query as convert},
+    transport::refusal_status,
     v1::{self, query_service_server::QueryService},
 };
 use tonic::{Request, Response, Status, Streaming};
@@ -448,7 +450,7 @@ pub(super) fn instances_named<'a>(
 }
 
 pub(super) fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Status {
-    Status::not_found(names::unknown(what, name, known))
+    refusal_status(tonic::Code::NotFound, Refusal::unknown(what, name, known))
 }
 
 #[cfg(test)]

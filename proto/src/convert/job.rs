@@ -10,6 +10,7 @@ use muster_core::{
     model::{CleanupId, Cluster},
     name_ranges::name_ranges,
     names::NodeName,
+    refusal::Cause,
     text::{hooks_line, on_node},
     uuids::with_names,
 };
@@ -52,12 +53,20 @@ impl From<&Objection> for v1::Objection {
     }
 }
 
+impl From<Cause> for v1::ErrorCause {
+    fn from(cause: Cause) -> Self {
+        let (object_kind, object_name) = cause.object.map(|it| (it.kind, it.name)).unwrap_or_default();
+        v1::ErrorCause { reason: cause.reason.as_str().to_owned(), object_kind, object_name }
+    }
+}
+
 impl From<&JobError> for v1::JobError {
     fn from(error: &JobError) -> Self {
         v1::JobError {
             kind: v1::ErrorKind::from(error.kind).into(),
             message: error.message.clone(),
             objections: error.objections.iter().map(Into::into).collect(),
+            cause: error.cause.clone().map(Into::into),
         }
     }
 }

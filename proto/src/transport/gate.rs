@@ -301,7 +301,7 @@ where
                         "request refused"
                     )
                 });
-                Either::Left(ready(Ok(status.into_http())))
+                Either::Left(ready(Ok(super::cause::with_reason(status.into_http()))))
             }
         }
     }

@@ -11,6 +11,7 @@
 //!
 //! Nothing here decides which certificates are accepted: the caller supplies that through [`Admission`] and [`Pins`].
 
+mod cause;
 mod connect;
 mod data;
 mod data_channel;
@@ -45,6 +46,7 @@ mod usage;
 mod tests;
 
 pub use self::{
+    cause::{refusal_of, refusal_status, unmet, with_cause, with_reason},
     connect::{
         CONNECT_LIMIT, DialCause, DialError, PING_INTERVAL, PING_LIMIT, PROBE_LIMIT, PingError, Stage,
         channel_tls, channel_tls_watched, channel_unix, connect_tls, connect_unix, ping,
@@ -63,7 +65,7 @@ pub use self::{
     list_items::{LIST_ITEMS_MAX, ListItems},
     not_master::{
         ELECTION_LIMIT, WARNING, is_not_a_candidate, is_not_the_master, names_another_master, no_cluster,
-        no_master, not_a_candidate, not_the_master, release_without_cluster,
+        no_master, not_a_candidate, not_the_master, redirect, release_without_cluster,
     },
     pki::{
         CA_LIFETIME, CSR_BYTES_MAX, Ca, LEAF_LIFETIME, PkiError, PrivateKeyPem, START_EARLIER, Signed,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use muster_core::refusal::Reason;
 use tonic::{Status, metadata::MetadataValue};
 
 /// Names the master; empty where there is none at present.
@@ -16,6 +17,17 @@ pub const WARNING: &str = "muster-warning";
 /// Refuses a call because the master is another one.
 pub fn not_the_master(master: &str) -> Status {
     with_master(Status::failed_precondition(format!("not the master: the master is {master}")), master)
+}
+
+/// As [`not_the_master`], with the master's node and `HOST:PORT` as separate metadata.
+pub fn redirect(node: &str, address: &str) -> Status {
+    let mut status = not_the_master(&format!("{node} ({address})"));
+    for (key, value) in [("muster-master-node", node), ("muster-master-address", address)] {
+        if let Ok(value) = value.parse() {
+            status.metadata_mut().insert(key, value);
+        }
+    }
+    status
 }
 
 /// The master candidates elect a master within this time, also on busy hosts; otherwise too few of them are there.
@@ -67,7 +79,8 @@ pub fn release_without_cluster(status: &Status) -> Option<&str> {
 fn with_master(mut status: Status, master: &str) -> Status {
     let value = MetadataValue::try_from(master).unwrap_or_else(|_| MetadataValue::from_static(""));
     status.metadata_mut().insert(MASTER, value);
-    status
+    let reason = if master.is_empty() { Reason::NoMaster } else { Reason::NotMaster };
+    super::cause::with_cause(status, &reason.into())
 }
 
 /// Whether the one that answered is not, or no longer, the master.

@@ -16,9 +16,9 @@ use crate::{
     model::{Cluster, Disk, Instance, Nic, Node},
     names::{GroupName, InstanceName, NetworkName, NodeName},
     networks::{Connection, Network, Subnet, Subnet6},
-    ops::{ObjectKind, Op, TagsDel, TagsSet},
+    ops::{ObjectKind, Op},
     params::Params,
-    tags::{TagObject, Tags},
+    tags::Tags,
 };
 
 /// The object that an operation names.
@@ -29,17 +29,7 @@ pub(super) struct Target {
 
 impl Target {
     pub(super) fn of(op: &Op) -> Self {
-        let (Op::TagsSet(TagsSet { object, .. }) | Op::TagsDel(TagsDel { object, .. })) = op else {
-            return Target { kind: op.row().object, name: op.target() };
-        };
-        let kind = match object {
-            TagObject::Cluster => ObjectKind::Cluster,
-            TagObject::Node(_) => ObjectKind::Node,
-            TagObject::Instance(_) => ObjectKind::Instance,
-            TagObject::Group(_) => ObjectKind::Group,
-            TagObject::Network(_) => ObjectKind::Network,
-        };
-        Target { kind, name: object.name().to_owned() }
+        Target { kind: op.object_kind(), name: op.target() }
     }
 
     /// Looks the object up by name. `known` has its UUID before some edits, by which it is found after a rename.

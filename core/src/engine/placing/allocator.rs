@@ -94,7 +94,7 @@ impl Engine {
         let program = self.program(id);
         let nodes = answer
             .and_then(|nodes| self.allocated(id, &nodes))
-            .map_err(|why| Refusal(format!("allocator {program} {why}")));
+            .map_err(|why| Refusal::other(format!("allocator {program} {why}")));
         if let Err(refusal) = nodes.and_then(|nodes| self.take_nodes(id, &nodes, now)) {
             self.refuse(id, &refusal, now);
         }

@@ -77,7 +77,7 @@ impl Engine {
             && let Some(node) =
                 nodes.iter().find(|node| cluster.group_of(node).is_none_or(|own| own.name != *group))
         {
-            return Err(Refusal(format!("node {node} is not in group {group}")));
+            return Err(Refusal::invalid(format!("node {node} is not in group {group}")));
         }
         let before = cluster.instances.get(&after.name);
         let (guest, nodes) = (Guest::of(cluster, after), Nodes::of(after));
@@ -89,7 +89,7 @@ impl Engine {
         let is_automatic = job.open_roles().is_some() || job.submission.op.is_recovery();
         let tolerated = options.tolerated(cluster, before, &after.primary, is_automatic);
         let is_live = job.submission.op.properties().moves_live && after.up;
-        self.model(id).check(&guest, &nodes, is_live, tolerated).map_err(Refusal)
+        self.model(id).check(&guest, &nodes, is_live, tolerated).map_err(Refusal::no_capacity)
     }
 
     /// Returns the best choice. The node that an evacuation has proposed is kept if it has room, because the places of the
@@ -99,7 +99,7 @@ impl Engine {
         let proposed = is_proposal.then(|| self.prepare(id).ok()?.plan.claim().map(Nodes::of)).flatten();
         let model = self.model(id);
         let kept = proposed.and_then(|nodes| model.choose(&survey.request.narrowed_to(&nodes), 1).ok());
-        kept.map_or_else(|| model.choose(&survey.request, count).map_err(Refusal), Ok)
+        kept.map_or_else(|| model.choose(&survey.request, count).map_err(Refusal::no_capacity), Ok)
     }
 
     /// Chooses with the built-in allocator. Nodes that another job has locked for itself are taken only as a last resort.

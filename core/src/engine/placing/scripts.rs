@@ -148,7 +148,7 @@ impl Engine {
         let rules = rules.with_guard(&prepared.policy, PLACE_DIRECTORY, &self.local);
         limit_output(&prepared.policy, &mut reports);
         let verdict = fold_pre(&rules, &self.local, &reports);
-        let error = |kind, message| Outcome::Error(JobError { kind, message, objections: Vec::new() });
+        let error = |kind, message| Outcome::Error(JobError::new(kind, message));
         if job.is_deferred_by(&verdict) {
             return self.defer(id, &verdict, now);
         } else if !verdict.objections.is_empty() {

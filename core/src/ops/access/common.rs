@@ -9,7 +9,7 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::{ProjectName, UserName},
-    ops::{Plan, Refusal, lookup},
+    ops::{Plan, Refusal},
 };
 
 /// Each job of a user records them.
@@ -25,12 +25,15 @@ pub(super) fn put(record: Record) -> Edit {
 
 pub(super) fn user<'a>(cluster: &'a Cluster, name: &str) -> Result<&'a User, Refusal> {
     let known = cluster.access.users.keys().map(UserName::as_str);
-    cluster.access.user(name).ok_or_else(|| lookup::unknown("user", name, known))
+    cluster.access.user(name).ok_or_else(|| Refusal::unknown("user", name, known))
 }
 
 pub(super) fn put_user(user: User) -> Result<Plan, Refusal> {
     if user.groups.len() > GROUPS_MAX {
-        return Err(Refusal(format!("{} groups are too many: the limit is {GROUPS_MAX}", user.groups.len())));
+        return Err(Refusal::invalid(format!(
+            "{} groups are too many: the limit is {GROUPS_MAX}",
+            user.groups.len()
+        )));
     }
     Ok(Plan::new().edit(put(Record::User(user))))
 }
@@ -42,11 +45,11 @@ pub(in crate::ops) fn scope(
     role: Option<ClientRole>,
 ) -> Result<Option<Uuid>, Refusal> {
     if project.is_some() && role == Some(ClientRole::Admin) {
-        return Err(Refusal(
+        return Err(Refusal::invalid(
             "the role admin exists only on the whole cluster: use operator in a project".to_owned(),
         ));
     }
-    project.map(|name| Ok(cluster.project_named(name).map_err(Refusal)?.uuid)).transpose()
+    project.map(|name| Ok(cluster.project_named(name)?.uuid)).transpose()
 }
 
 /// Returns the former role, and the edit that replaces it.

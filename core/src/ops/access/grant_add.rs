@@ -10,8 +10,7 @@ use crate::{
     model::Cluster,
     names::ProjectName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
-        examples, lookup,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
     },
 };
 
@@ -61,13 +60,15 @@ impl Operation for GrantAdd {
             (CallerKind::Certificate, false) => {
                 let client = cluster.clients.values().find(|it| it.name.as_str() == name);
                 let known = cluster.clients.keys().map(|it| it.as_str());
-                let client = client.ok_or_else(|| lookup::unknown("client", name, known))?;
+                let client = client.ok_or_else(|| Refusal::unknown("client", name, known))?;
                 on_cluster = on_cluster.max(client.project.is_none().then_some(client.role));
             }
             (CallerKind::Local | CallerKind::Oidc, _) | (CallerKind::Password, true) => {}
-            (CallerKind::Certificate, true) => return Err(Refusal("certificates have no groups".to_owned())),
+            (CallerKind::Certificate, true) => {
+                return Err(Refusal::invalid("certificates have no groups".to_owned()));
+            }
             (CallerKind::Token | CallerKind::System, _) => {
-                return Err(Refusal(
+                return Err(Refusal::invalid(
                     "only local, certificate, password and oidc callers have grants".to_owned(),
                 ));
             }

@@ -55,7 +55,9 @@ impl Operation for GrantRemove {
             self.project.as_ref().map_or("on the whole cluster".to_owned(), |it| format!("in project {it}"));
         match common::set_role(given.cluster, grantee.clone(), project, None) {
             (Some(_), edit) => Ok(Plan::new().edit(edit)),
-            (None, _) => Err(Refusal(format!("{grantee} has no grant {place}: see gnt-grant list"))),
+            (None, _) => {
+                Err(Refusal::not_found(format!("{grantee} has no grant {place}: see gnt-grant list")))
+            }
         }
     }
 

@@ -50,7 +50,7 @@ impl Operation for OidcSet {
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         let before = given.cluster.access.oidc.as_ref().map(|(provider, _)| provider);
         let Some(provider) = self.provider.clone() else {
-            before.ok_or_else(|| Refusal("no provider is configured".to_owned()))?;
+            before.ok_or_else(|| Refusal::not_found("no provider is configured".to_owned()))?;
             return Ok(Plan::new().edit(Edit::AccessRemove { key: Key::Oidc }));
         };
         let mut plan = Plan::new();

@@ -42,7 +42,7 @@ impl Operation for ProjectAdd {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         if given.cluster.project_named(&self.name).is_ok() {
-            return Err(Refusal(format!("project {} already exists", self.name)));
+            return Err(Refusal::already_exists(format!("project {} already exists", self.name)));
         }
         self.settings.plan(given.cluster, Project::new(given.context.seed, self.name.clone()))
     }

@@ -40,9 +40,11 @@ impl Operation for ProjectModify {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
-        let project = given.cluster.project_named(&self.name).map_err(Refusal)?;
+        let project = given.cluster.project_named(&self.name)?;
         if self.settings == ProjectSettings::default() {
-            return Err(Refusal("nothing to change: specify a quota, a description or a list".to_owned()));
+            return Err(Refusal::invalid(
+                "nothing to change: specify a quota, a description or a list".to_owned(),
+            ));
         }
         self.settings.plan(given.cluster, project.clone())
     }

@@ -42,9 +42,9 @@ impl Operation for ProjectRemove {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         let cluster = given.cluster;
-        let uuid = cluster.project_named(&self.name).map_err(Refusal)?.uuid;
+        let uuid = cluster.project_named(&self.name)?.uuid;
         if uuid == DEFAULT_PROJECT {
-            return Err(Refusal("every cluster has the default project".to_owned()));
+            return Err(Refusal::invalid("every cluster has the default project".to_owned()));
         }
         let instances = cluster.instances.in_project(uuid).map(|it| format!("instance {}", it.name));
         let backups = cluster.exports.values().filter(|it| it.project == Some(uuid));
@@ -53,7 +53,7 @@ impl Operation for ProjectRemove {
             .chain(backups.map(|it| format!("{} on {}", it.describe(), it.node)))
             .chain(clients.map(|it| format!("the certificate of client {}", it.name)));
         if let Some(first) = contents.next() {
-            return Err(Refusal(format!("it is not empty: it has {first}")));
+            return Err(Refusal::in_use(format!("it is not empty: it has {first}")));
         }
         let grants = cluster.access.grants.values().filter(|it| it.rights.projects.contains_key(&uuid));
         let grants = grants.map(|it| common::set_role(cluster, it.grantee.clone(), Some(uuid), None).1);

@@ -66,16 +66,20 @@ impl Operation for TokenAdd {
         common::user(cluster, user.as_str())?;
         let own = Vec::from_iter(access.tokens.values().filter(|it| it.user == user));
         if own.iter().any(|it| it.name == name) || access.tokens.contains_key(&secret_sha256.0) {
-            return Err(Refusal(
+            return Err(Refusal::already_exists(
                 "a token with this name or this secret already exists: remove it first".to_owned(),
             ));
         }
         if own.len() >= TOKENS_MAX {
-            return Err(Refusal(format!("user {user} already has {TOKENS_MAX} tokens: remove one first")));
+            return Err(Refusal::no_capacity(format!(
+                "user {user} already has {TOKENS_MAX} tokens: remove one first"
+            )));
         }
         if lifetime_ms > DAYS_MAX * DAY_MS {
             let days = lifetime_ms.div_ceil(DAY_MS);
-            return Err(Refusal(format!("a lifetime of {days} days is too long: the limit is {DAYS_MAX}")));
+            return Err(Refusal::invalid(format!(
+                "a lifetime of {days} days is too long: the limit is {DAYS_MAX}"
+            )));
         }
         let (project, created_ms) = (common::scope(cluster, project.as_ref(), None)?, given.context.now_ms);
         let expires_ms = created_ms + if lifetime_ms == 0 { DAYS_DEFAULT * DAY_MS } else { lifetime_ms };

@@ -48,8 +48,9 @@ impl Operation for TokenRemove {
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         let mut edits =
             common::remove_tokens(given.cluster, |it| it.user == self.user && it.name == self.name);
-        let unknown =
-            || Refusal(format!("user {} has no token {}: see gnt-token list", self.user, self.name));
+        let unknown = || {
+            Refusal::not_found(format!("user {} has no token {}: see gnt-token list", self.user, self.name))
+        };
         Ok(Plan::new().edit(edits.next().ok_or_else(unknown)?))
     }
 

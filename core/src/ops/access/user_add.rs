@@ -51,7 +51,7 @@ impl Operation for UserAdd {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         if given.cluster.access.users.contains_key(&self.name) {
-            return Err(Refusal(format!("user {} already exists", self.name)));
+            return Err(Refusal::already_exists(format!("user {} already exists", self.name)));
         }
         let UserAdd { name, password_hash, groups } = self.clone();
         let groups = groups.into_iter().collect();

@@ -56,14 +56,14 @@ impl Operation for UserModify {
         let UserModify { name, password_hash, add_groups, remove_groups, disabled } = self.clone();
         if password_hash.is_none() && disabled.is_none() && add_groups.is_empty() && remove_groups.is_empty()
         {
-            return Err(Refusal(
+            return Err(Refusal::invalid(
                 "nothing to change: specify a password, groups, or whether it is disabled".to_owned(),
             ));
         }
         for group in remove_groups {
             user.groups
                 .take(&group)
-                .ok_or_else(|| Refusal(format!("user {name} is not in group {group}")))?;
+                .ok_or_else(|| Refusal::wrong_state(format!("user {name} is not in group {group}")))?;
         }
         user.groups.extend(add_groups);
         if password_hash.is_some() || disabled == Some(true) {

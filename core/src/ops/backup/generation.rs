@@ -58,16 +58,18 @@ fn next_number(op: &BackupExport, cluster: &Cluster) -> u32 {
 
 fn retention(op: &BackupExport, cluster: &Cluster) -> Result<Retention, Refusal> {
     match (&op.schedule, op.keep) {
-        (Some(name), Some(_)) => Err(Refusal(format!("schedule {name} has its own retention: omit --keep"))),
+        (Some(name), Some(_)) => {
+            Err(Refusal::invalid(format!("schedule {name} has its own retention: omit --keep")))
+        }
         (Some(name), None) => match lookup::schedule(cluster, name)? {
             schedule if schedule.node == op.node => Ok(schedule.retention()),
-            schedule => Err(Refusal(format!(
+            schedule => Err(Refusal::invalid(format!(
                 "schedule {name} stores its backups on {}, not on {}",
                 schedule.node, op.node
             ))),
         },
         (None, Some(keep)) if !usize::try_from(keep).is_ok_and(|it| (1..=GENERATIONS_MAX).contains(&it)) => {
-            Err(Refusal(format!(
+            Err(Refusal::invalid(format!(
                 "the number of generations to keep must be from 1 to {GENERATIONS_MAX}, not {keep}"
             )))
         }
@@ -82,7 +84,7 @@ pub(super) fn check(
     instance: &Instance,
 ) -> Result<(Generation, Vec<Export>), Refusal> {
     if let Some(index) = instance.disks.iter().position(|disk| disk.size_mib > BACKUP_DISK_MIB_MAX) {
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "disk {index} has more than {}: use a plain export",
             text::size(BACKUP_DISK_MIB_MAX)
         )));
@@ -101,7 +103,7 @@ pub(super) fn check(
         pruned.clear();
     }
     if all.len() - pruned.len() >= GENERATIONS_MAX {
-        return Err(Refusal(format!(
+        return Err(Refusal::no_capacity(format!(
             "{} has {GENERATIONS_MAX} generations of it already: prune with --keep N or gnt-backup remove",
             op.node
         )));

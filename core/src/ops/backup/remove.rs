@@ -52,14 +52,14 @@ pub(crate) fn refuse_exports(cluster: &Cluster, node: &NodeName) -> Result<(), R
     } else {
         ""
     };
-    Err(Refusal(format!(
+    Err(Refusal::in_use(format!(
         "node {node} stores exports of {listed}; to remove them: gnt-backup remove{all} -n {node} {arguments}"
     )))
 }
 
 /// Says which exports a node stores, where the one that was named is not among them.
 pub(crate) fn no_export(cluster: &Cluster, node: &NodeName, name: &str) -> Refusal {
-    Refusal(match &exported_to(cluster, node)[..] {
+    Refusal::not_found(match &exported_to(cluster, node)[..] {
         [] => format!("node {node} has no exports"),
         known => format!("node {node} has no export {name}; it has {}", known.join(", ")),
     })
@@ -82,7 +82,7 @@ pub(crate) fn select<'a>(
         let known = Vec::from_iter(
             all.iter().map(|it| it.number().map_or("a plain export".to_owned(), |it| it.to_string())),
         );
-        return Err(Refusal(format!(
+        return Err(Refusal::not_found(format!(
             "node {node} has no generation {number} of {instance}; it has {}",
             known.join(", ")
         )));
@@ -97,7 +97,7 @@ pub(crate) fn ambiguous(cluster: &Cluster, name: &str, exports: &[&Export], flag
         Vec::from_iter(exports.iter().map(|it| {
             format!("{flag}={} for {} ({})", it.uuid, it.describe(), owners::describe(cluster, it))
         }));
-    Refusal(format!("the name {name} is ambiguous: specify {}", choices.join(", or ")))
+    Refusal::invalid(format!("the name {name} is ambiguous: specify {}", choices.join(", or ")))
 }
 
 impl BackupRemove {
@@ -105,7 +105,7 @@ impl BackupRemove {
     fn choose<'a>(&self, cluster: &Cluster, mut found: Vec<&'a Export>) -> Result<Vec<&'a Export>, Refusal> {
         if let Some(uuid) = self.uuid {
             let owner = found.iter().find(|it| it.uuid == uuid).map(|it| it.owner).ok_or_else(|| {
-                Refusal(format!(
+                Refusal::invalid(format!(
                     "--uuid={uuid} does not match the name, node and generation: see gnt-backup list -o +uuid"
                 ))
             })?;
@@ -166,12 +166,12 @@ impl Operation for BackupRemove {
         let BackupRemove { instance, node, generation, all, uuid: _ } = self;
         lookup::node(given.cluster, node)?;
         if *all && generation.is_some() {
-            return Err(Refusal("specify one generation or all, not both".to_owned()));
+            return Err(Refusal::invalid("specify one generation or all, not both".to_owned()));
         }
         let mut found = select(given.cluster, instance.as_str(), node, *generation)?;
         found.retain(|export| *all || export.number() == *generation);
         if found.is_empty() {
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "node {node} has only generations of {instance}: specify --generation N or --all"
             )));
         }

@@ -7,7 +7,7 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::ClientName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples, lookup},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ impl Operation for ClientCertificateRevoke {
         if clients.contains_key(&self.name) {
             return Ok(());
         }
-        Err(lookup::unknown("client", self.name.as_str(), clients.keys().map(ClientName::as_str)))
+        Err(Refusal::unknown("client", self.name.as_str(), clients.keys().map(ClientName::as_str)))
     }
 
     fn plan(&self, _given: CheckInput<'_>, _checked: &()) -> Plan {

@@ -60,13 +60,13 @@ impl Operation for ClientCertificateSign {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Client, Refusal> {
         if given.cluster.clients.contains_key(&self.name) {
-            return Err(Refusal(format!(
+            return Err(Refusal::already_exists(format!(
                 "client {} already exists: revoke its certificate first",
                 self.name
             )));
         }
         if self.is_gateway && self.project.is_some() {
-            return Err(Refusal(
+            return Err(Refusal::invalid(
                 "a gateway serves all projects: omit --project, and give its users grants".to_owned(),
             ));
         }

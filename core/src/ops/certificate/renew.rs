@@ -52,7 +52,7 @@ impl Operation for CertificatesRenew {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Vec<NodeName>, Refusal> {
         if self.new_ca && !self.nodes.is_empty() {
-            return Err(Refusal("--new-ca applies to all nodes: omit the node names".to_owned()));
+            return Err(Refusal::invalid("--new-ca applies to all nodes: omit the node names".to_owned()));
         }
         if self.nodes.is_empty() {
             let online = given.cluster.nodes.values().filter(|node| !node.offline);

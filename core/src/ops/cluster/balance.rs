@@ -111,7 +111,10 @@ impl Operation for ClusterBalance {
         let mut seen = BTreeSet::new();
         for step in &self.steps {
             if seen.insert(&step.instance) && !step.starts_from(given.cluster) {
-                return Err(Refusal(format!("{} has been moved or removed: make a new plan", step.instance)));
+                return Err(Refusal::conflict(format!(
+                    "{} has been moved or removed: make a new plan",
+                    step.instance
+                )));
             }
         }
         Ok(self.children())

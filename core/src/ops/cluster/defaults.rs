@@ -47,7 +47,7 @@ impl DefaultsChange {
 
     /// Returns the defaults after the change.
     pub(super) fn apply(&self, before: &Defaults) -> Result<Defaults, Refusal> {
-        self.changed(before).map_err(|why| Refusal(why.0))
+        self.changed(before).map_err(|why| Refusal::invalid(why.0))
     }
 
     /// Returns the value of Ganeti's `--vg-name`.
@@ -111,12 +111,12 @@ pub(in crate::ops) fn check(before: &Cluster, after: &Cluster) -> Result<(), Ref
     if is_same && roots.is_superset(&before.allowed.directories) {
         return Ok(());
     }
-    resolve(&[hv]).check(roots.iter()).map_err(|why| Refusal(why.0))?;
+    resolve(&[hv]).check(roots.iter()).map_err(|why| Refusal::invalid(why.0))?;
     for name in os.keys() {
         let layers: Vec<_> = std::iter::once(hv).chain(after.defaults.of_os(name).map(|os| &os.hv)).collect();
         resolve(&layers)
             .check(roots.iter())
-            .map_err(|why| Refusal(format!("defaults of OS {name}: {why}")))?;
+            .map_err(|why| Refusal::invalid(format!("defaults of OS {name}: {why}")))?;
     }
     for instance in after.instances.values() {
         let check =
@@ -124,7 +124,7 @@ pub(in crate::ops) fn check(before: &Cluster, after: &Cluster) -> Result<(), Ref
         if let Err(why) = check(after)
             && check(before).is_ok()
         {
-            return Err(Refusal(format!("instance {} could no longer start: {why}", instance.name)));
+            return Err(Refusal::invalid(format!("instance {} could no longer start: {why}", instance.name)));
         }
     }
     Ok(())
@@ -135,7 +135,7 @@ fn check_recovery(before: &Cluster, after: &Cluster) -> Result<(), Refusal> {
     let is_default = |cluster: &Cluster| resolve(&[&cluster.defaults.be]).on_failure == OnFailure::Recover;
     if is_default(after) && !is_default(before) {
         recovery::check_candidates(after)
-            .map_err(|why| Refusal(format!("on_failure=recover is not possible: {why}")))?;
+            .map_err(|why| Refusal::invalid(format!("on_failure=recover is not possible: {why}")))?;
     } else if before.fence_command == after.fence_command {
         return Ok(());
     }
@@ -144,7 +144,7 @@ fn check_recovery(before: &Cluster, after: &Cluster) -> Result<(), Refusal> {
             |it: &Cluster| it.wants_recovery(instance).then(|| recovery::check_storage(it, instance))?.err();
         if let (None, Some(why)) = (obstacle(before), obstacle(after)) {
             let name = &instance.name;
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "{name} could not have on_failure=recover: {why}; to exempt it, run gnt-instance modify -B \
                  on_failure=restart {name}"
             )));

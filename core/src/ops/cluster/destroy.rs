@@ -45,20 +45,28 @@ impl Operation for ClusterDestroy {
 
     fn check(&self, given: CheckInput<'_>) -> Result<(), Refusal> {
         if given.cluster.roll.is_some() {
-            return Err(Refusal("a roll is unfinished: run gnt-cluster roll --abort first".to_owned()));
+            return Err(Refusal::wrong_state(
+                "a roll is unfinished: run gnt-cluster roll --abort first".to_owned(),
+            ));
         }
         let cluster = given.cluster;
         if self.name != cluster.name {
-            return Err(Refusal(format!("this cluster is named {}, not {}", cluster.name, self.name)));
+            return Err(Refusal::invalid(format!(
+                "this cluster is named {}, not {}",
+                cluster.name, self.name
+            )));
         }
         let instances: Vec<&str> = cluster.instances.keys().map(crate::names::InstanceName::as_str).collect();
         if !instances.is_empty() {
-            return Err(Refusal(format!("the cluster still has instances: {}", instances.join(", "))));
+            return Err(Refusal::in_use(format!(
+                "the cluster still has instances: {}",
+                instances.join(", ")
+            )));
         }
         let others = cluster.nodes.keys().filter(|name| **name != cluster.master);
         let others: Vec<&str> = others.map(NodeName::as_str).collect();
         if !others.is_empty() {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "the cluster still has nodes other than the master: {}",
                 others.join(", ")
             )));

@@ -69,7 +69,7 @@ fn check_range(name: &str, ms: Option<u64>, least_ms: u64, most_ms: u64) -> Resu
     match ms {
         Some(ms) if !(least_ms..=most_ms).contains(&ms) => {
             let (least, most) = (typed(least_ms), typed(most_ms));
-            Err(Refusal(format!("{name} is {}, but must be from {least} to {most}", typed(ms))))
+            Err(Refusal::invalid(format!("{name} is {}, but must be from {least} to {most}", typed(ms))))
         }
         Some(_) | None => Ok(()),
     }
@@ -98,7 +98,7 @@ pub(crate) fn check_max(policy: &HookPolicy) -> Result<(), Refusal> {
     };
     let mut limits = cluster.into_iter().chain(policy.directories.iter().flat_map(of_directory));
     match limits.find_map(|(what, ms)| ms.filter(|ms| *ms > max_ms).map(|ms| (what, ms))) {
-        Some((what, ms)) => Err(Refusal(format!(
+        Some((what, ms)) => Err(Refusal::invalid(format!(
             "hook_timeout_max is {}, which is less than {what} ({}): lower that limit too",
             typed(max_ms),
             typed(ms)
@@ -156,7 +156,7 @@ fn check_directory(version: HooksVersion, name: &str) -> Result<(), Refusal> {
         UnusedDirectory::OtherVersion { .. } | UnusedDirectory::Unlike => None,
     });
     let hint = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-    Err(Refusal(format!("{name:?} is not a hook directory used by any operation or event{hint}")))
+    Err(Refusal::invalid(format!("{name:?} is not a hook directory used by any operation or event{hint}")))
 }
 
 /// Whether an operation runs the directory on its own nodes, in any interface version.
@@ -169,7 +169,7 @@ fn check_defer(directory: &str, set: &DirectoryPolicy) -> Result<(), Refusal> {
     let is_set = set.defer.is_some() || set.defer_interval_ms.or(set.defer_deadline_ms).is_some();
     let is_global = directory == HookPhase::Pre.directory(GLOBAL_PREFIX);
     if is_set && !is_global && !is_of_operation(directory, HookPhase::Pre) {
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "`defer` has no effect in {directory}: only an operation's -pre.d directory and global-pre.d can defer a job"
         )));
     }
@@ -183,10 +183,12 @@ fn check_redeliver(directory: &str, set: &DirectoryPolicy) -> Result<(), Refusal
     let prefixes = HooksVersion::ALL.into_iter().flat_map(|version| rows.map(|row| row.prefix_in(version)));
     let is_exempt = prefixes.flatten().any(|prefix| HookPhase::Post.directory(prefix) == directory);
     match set.redeliver {
-        Some(_) if is_exempt || !is_of_operation(directory, HookPhase::Post) => Err(Refusal(format!(
-            "`redeliver` has no effect in {directory}: only the -post.d directory of an operation that changes a running \
+        Some(_) if is_exempt || !is_of_operation(directory, HookPhase::Post) => {
+            Err(Refusal::invalid(format!(
+                "`redeliver` has no effect in {directory}: only the -post.d directory of an operation that changes a running \
              cluster can be delivered later"
-        ))),
+            )))
+        }
         Some(_) | None => Ok(()),
     }
 }
@@ -196,7 +198,7 @@ fn check_unreachable(directory: &str, set: &DirectoryPolicy) -> Result<(), Refus
     let is_asked = directory.ends_with(&HookPhase::Pre.directory(""))
         && directory != HookPhase::Pre.directory(SYNC_PREFIX);
     match set.unreachable {
-        Some(_) if !is_asked && directory != PLACE_DIRECTORY => Err(Refusal(format!(
+        Some(_) if !is_asked && directory != PLACE_DIRECTORY => Err(Refusal::invalid(format!(
             "`unreachable` has no effect in {directory}: its scripts cannot deny an operation"
         ))),
         Some(_) | None => Ok(()),
@@ -232,7 +234,7 @@ mod tests {
     fn refusals() {
         let check = |change: HookLimitsChange, text: &str| {
             let refusal = change.apply(HookPolicy::default()).unwrap_err();
-            assert!(refusal.0.contains(text), "{refusal}");
+            assert!(refusal.message.contains(text), "{refusal}");
         };
         let allow = DirectoryPolicy { timeout: Some(OnTimeout::Allow), ..DirectoryPolicy::default() };
         check(row("instance-ad-pre.d", allow.clone()), "did you mean instance-add-pre.d?");
@@ -262,7 +264,7 @@ mod tests {
         let lower = HookPolicy { timeout_max_ms: 60_000, ..HookPolicy::default() };
         assert_eq!(check_max(&lower), Ok(()), "the default limits are bounded silently");
         let refused = |policy: HookPolicy, what: &str| {
-            let why = check_max(&policy).unwrap_err().0;
+            let why = check_max(&policy).unwrap_err().message;
             assert!(why.contains(what), "{why}");
         };
         refused(HookPolicy { kill_ms: 60_001, ..lower.clone() }, "the cluster's hook_kill_limit (60001ms)");

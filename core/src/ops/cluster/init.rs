@@ -85,17 +85,17 @@ impl Operation for ClusterInit {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let Some(cluster) = &given.context.new_cluster else {
-            return Err(Refusal(format!("a cluster already exists: {}", given.cluster.name)));
+            return Err(Refusal::already_exists(format!("a cluster already exists: {}", given.cluster.name)));
         };
         if cluster.name != self.name {
-            return Err(Refusal(format!(
+            return Err(Refusal::conflict(format!(
                 "the new cluster was prepared as {}, not as {}: submit the job again",
                 cluster.name, self.name
             )));
         }
         let node = cluster.nodes.get(given.local).filter(|_| cluster.master == *given.local);
         let node = node.ok_or_else(|| {
-            Refusal(format!("the local node {} is not the new cluster's master", given.local))
+            Refusal::invalid(format!("the local node {} is not the new cluster's master", given.local))
         })?;
         if let Some(address) = &self.master_address {
             addresses::master_address_free(cluster, address.ip.ip())?;
@@ -104,7 +104,7 @@ impl Operation for ClusterInit {
         let configured = Cluster {
             defaults: self.defaults.apply(&initial_defaults(self.hypervisor).apply(&cluster.defaults)?)?,
             ganeti_compat: self.ganeti_compat,
-            allowed: allow.apply(&cluster.allowed).map_err(Refusal)?,
+            allowed: allow.apply(&cluster.allowed).map_err(Refusal::invalid)?,
             pools: self.defaults.pools(&cluster.pools)?,
             ..(**cluster).clone()
         };

@@ -77,14 +77,17 @@ impl Operation for MasterFailover {
 
     fn check(&self, given: CheckInput<'_>) -> Result<NodeName, Refusal> {
         if self.new_master == given.cluster.master {
-            return Err(Refusal(format!("node {} is already the master", self.new_master)));
+            return Err(Refusal::wrong_state(format!("node {} is already the master", self.new_master)));
         }
         let node = lookup::node_online(given.cluster, &self.new_master)?;
         if node.drained {
-            return Err(Refusal(format!("node {} is drained and cannot become the master", node.name)));
+            return Err(Refusal::node_unavailable(format!(
+                "node {} is drained and cannot become the master",
+                node.name
+            )));
         }
         if !node.master_candidate {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "node {name} is not a master candidate; to make it one, an admin can run: gnt-node modify --master-candidate yes {name}",
                 name = node.name
             )));

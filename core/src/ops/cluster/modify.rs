@@ -78,7 +78,7 @@ fn check_fence(command: &str) -> Result<Option<String>, Refusal> {
     }
     if !command.starts_with('/') || command.len() > FENCE_BYTES_MAX || command.contains(['\0', '\n']) {
         let words = "must be the absolute path of a program, at most 1024 bytes long";
-        return Err(Refusal(format!("the fence_command {command:?} {words}")));
+        return Err(Refusal::invalid(format!("the fence_command {command:?} {words}")));
     }
     Ok(Some(command.to_owned()))
 }
@@ -107,7 +107,9 @@ impl ClusterModify {
             None => before.map(|before| before.ip),
             Some(Change::Set(ip)) => Some(*ip),
             Some(Change::Clear) if self.master_netdev.is_some() => {
-                return Err(Refusal("--master-netdev has no effect with --master-ip none".to_owned()));
+                return Err(Refusal::invalid(
+                    "--master-netdev has no effect with --master-ip none".to_owned(),
+                ));
             }
             Some(Change::Clear) => return Ok(None),
         };
@@ -116,7 +118,7 @@ impl ClusterModify {
             (None, None) => return Ok(None),
             (Some(netdev), Some(ip)) => (netdev, ip),
             (Some(_), None) | (None, Some(_)) => {
-                return Err(Refusal(
+                return Err(Refusal::invalid(
                     "the cluster has no master address yet: specify both --master-netdev and --master-ip"
                         .to_owned(),
                 ));
@@ -168,12 +170,15 @@ impl Operation for ClusterModify {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Cluster, Refusal> {
         if *self == ClusterModify::default() {
-            return Err(Refusal("nothing to change: specify at least one parameter".to_owned()));
+            return Err(Refusal::invalid("nothing to change: specify at least one parameter".to_owned()));
         }
         if let Some(ms) = self.timeout_max_ms
             && !(TIMEOUT_MAX_MS_MIN..=TIMEOUT_MAX_MS_MAX).contains(&ms)
         {
-            return Err(Refusal(format!("hook_timeout_max is {}, but must be from 1s to 168h", typed(ms))));
+            return Err(Refusal::invalid(format!(
+                "hook_timeout_max is {}, but must be from 1s to 168h",
+                typed(ms)
+            )));
         }
         let before = &given.cluster.hooks;
         let hooks = HookPolicy {
@@ -198,7 +203,7 @@ impl Operation for ClusterModify {
             None => given.cluster.fence_command.clone(),
             Some(command) => check_fence(command)?,
         };
-        let allowed = self.allowed.apply(&given.cluster.allowed).map_err(Refusal)?;
+        let allowed = self.allowed.apply(&given.cluster.allowed).map_err(Refusal::invalid)?;
         let master_address = self.master_address(given.cluster)?;
         let after = Cluster {
             hooks,

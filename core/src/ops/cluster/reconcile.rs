@@ -94,7 +94,7 @@ impl Operation for ClusterReconcile {
             if (current.uuid, current.serial, &current.tags)
                 != (instance.uuid, instance.serial, &instance.tags)
             {
-                return Err(Refusal(format!(
+                return Err(Refusal::conflict(format!(
                     "{} has changed since it was compared: run the command again",
                     current.name
                 )));
@@ -104,7 +104,7 @@ impl Operation for ClusterReconcile {
             if let Some((_, volume)) =
                 instance.volumes().find(|(_, it)| cluster.pools.get(&it.pool).is_none())
             {
-                return Err(Refusal(format!(
+                return Err(Refusal::not_found(format!(
                     "storage pool {} of {} has been removed",
                     volume.pool, current.name
                 )));

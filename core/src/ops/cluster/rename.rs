@@ -44,7 +44,7 @@ impl Operation for ClusterRename {
 
     fn check(&self, given: CheckInput<'_>) -> Result<(), Refusal> {
         if self.new_name == given.cluster.name {
-            return Err(Refusal(format!("the cluster is already named {}", self.new_name)));
+            return Err(Refusal::invalid(format!("the cluster is already named {}", self.new_name)));
         }
         Ok(())
     }

@@ -80,7 +80,7 @@ impl ClusterRoll {
             lookup::node_online(given.cluster, name)?;
             maintenance::handover(given, name)?;
             if !seen.insert(name) {
-                return Err(Refusal(format!("node {name} is named twice")));
+                return Err(Refusal::invalid(format!("node {name} is named twice")));
             }
         }
         let (current, pending) = nodes.split_first().expect("the master is online");
@@ -137,13 +137,13 @@ impl Operation for ClusterRoll {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         if self.timeout_s == Some(0) {
-            return Err(Refusal("the timeout is 0, but must be at least 1 s".to_owned()));
+            return Err(Refusal::invalid("the timeout is 0, but must be at least 1 s".to_owned()));
         }
         let Some(roll) = given.cluster.roll.as_deref() else {
             return match self.action {
                 RollAction::Start => self.start(given),
                 RollAction::Resume | RollAction::Skip | RollAction::Abort => {
-                    Err(Refusal("there is no unfinished roll".to_owned()))
+                    Err(Refusal::wrong_state("there is no unfinished roll".to_owned()))
                 }
             };
         };
@@ -151,11 +151,13 @@ impl Operation for ClusterRoll {
         let node = lookup::node_online(given.cluster, name).ok();
         let roll = match self.action {
             RollAction::Start => {
-                return Err(Refusal(format!(
+                return Err(Refusal::wrong_state(format!(
                     "an earlier roll is unfinished at {name}: use --resume, --skip or --abort"
                 )));
             }
-            _ if !self.nodes.is_empty() => return Err(Refusal("only a new roll takes nodes".to_owned())),
+            _ if !self.nodes.is_empty() => {
+                return Err(Refusal::invalid("only a new roll takes nodes".to_owned()));
+            }
             RollAction::Resume => Some(self.resumed(given, roll)),
             RollAction::Skip if node.is_none() => self.resumed(given, roll).next_node(),
             RollAction::Skip => Some(Roll { stage: RollStage::Restore, ..self.resumed(given, roll) }),

@@ -83,7 +83,7 @@ impl Operation for DiskGrow {
         let after_mib = if self.absolute { self.by_mib } else { before_mib.saturating_add(self.by_mib) };
         if after_mib <= before_mib {
             let (now, asked) = (text::size(before_mib), text::size(after_mib));
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "a disk must grow by at least 1 MiB: disk {label} has {now}, and would have {asked}"
             )));
         }

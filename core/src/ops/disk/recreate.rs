@@ -53,7 +53,7 @@ fn check_nodes(
         [] => (before.primary.clone(), plan_parts::secondary(before)),
         nodes if nodes.len() != wanted => {
             let template = before.template.as_str();
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "wrong number of nodes for {} (template {template}): expected {wanted}, got {}",
                 op.instance,
                 nodes.len()
@@ -62,7 +62,7 @@ fn check_nodes(
         [primary, rest @ ..] => (primary.clone(), rest.first().cloned()),
     };
     if secondary.as_ref() == Some(&primary) {
-        return Err(Refusal(format!("node {primary} cannot be both primary and secondary")));
+        return Err(Refusal::invalid(format!("node {primary} cannot be both primary and secondary")));
     }
     let stays = |node: &NodeName| *node == before.primary || before.secondaries().contains(node);
     for node in std::iter::once(&primary).chain(&secondary) {
@@ -83,12 +83,12 @@ fn check_disks(op: &DisksRecreate, before: &Instance) -> Result<BTreeSet<usize>,
         |index: &usize| op.nodes.is_empty() || before.template.is_shared() || before.disks[*index].is_local();
     let all: BTreeSet<usize> = (0..before.disks.len()).filter(is_meant).collect();
     if all.is_empty() {
-        return Err(Refusal(format!("{} has no disks", op.instance)));
+        return Err(Refusal::invalid(format!("{} has no disks", op.instance)));
     }
     let named = op.disks.iter().map(|disk| lookup::volume(before, disk));
     let chosen = if op.disks.is_empty() { all.clone() } else { named.collect::<Result<_, _>>()? };
     if !op.nodes.is_empty() && chosen != all {
-        return Err(Refusal("specifying nodes recreates all disks: omit --disk".to_owned()));
+        return Err(Refusal::invalid("specifying nodes recreates all disks: omit --disk".to_owned()));
     }
     Ok(chosen)
 }

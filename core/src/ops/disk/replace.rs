@@ -103,7 +103,9 @@ fn new_copies(op: &DisksReplace, given: CheckInput<'_>, before: &Instance, node:
 /// Every file of the primary is made anew from its copy, which holds everything; the guest is down.
 fn check_primary(op: &DisksReplace, given: CheckInput<'_>, before: &Instance) -> Result<Files, Refusal> {
     if op.new_secondary.is_some() {
-        return Err(Refusal("specify a new secondary node or the primary's disks, not both".to_owned()));
+        return Err(Refusal::invalid(
+            "specify a new secondary node or the primary's disks, not both".to_owned(),
+        ));
     }
     plan_parts::refuse_up(before)?;
     let mut after = before.clone();
@@ -111,7 +113,7 @@ fn check_primary(op: &DisksReplace, given: CheckInput<'_>, before: &Instance) ->
     for (index, disk) in after.disks.iter_mut().enumerate().filter(|(_, disk)| disk.is_local()) {
         let from = disk.mirrors.iter().find(|mirror| mirror.state == CopyState::Consistent);
         let from = from.ok_or_else(|| {
-            Refusal(format!("disk {} of {} has no consistent replica; to continue from one that may lack writes, use gnt-instance \
+            Refusal::wrong_state(format!("disk {} of {} has no consistent replica; to continue from one that may lack writes, use gnt-instance \
                  failover --ignore-consistency", disk.label(index), op.instance))
         })?;
         lookup::node_with_disks(given.cluster, &from.node)?;
@@ -141,7 +143,7 @@ fn check_secondary(
         allocation::node_for(cluster, instance, new)?;
     }
     if *new == instance.primary {
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "node {new} is the primary of {}: its replicas must be on another node",
             instance.name
         )));
@@ -211,18 +213,21 @@ impl Operation for DisksReplace {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         if self.auto && (self.on_primary || self.new_secondary.is_some()) {
-            return Err(Refusal("auto cannot be combined with a new secondary or on_primary".to_owned()));
+            return Err(Refusal::invalid(
+                "auto cannot be combined with a new secondary or on_primary".to_owned(),
+            ));
         }
         let before = plan_parts::instance_reachable(given.cluster, &self.instance)?.clone();
         if !before.template.has_copies() {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "the disks of {} are not mirrored (template {}), so it has no replicas",
                 self.instance,
                 before.template.as_str()
             )));
         }
-        let old_secondary = plan_parts::secondary(&before)
-            .ok_or_else(|| Refusal(format!("{} has no secondary node: add a mirror first", self.instance)))?;
+        let old_secondary = plan_parts::secondary(&before).ok_or_else(|| {
+            Refusal::wrong_state(format!("{} has no secondary node: add a mirror first", self.instance))
+        })?;
         let new_secondary = check_secondary(self, given.cluster, &before, &old_secondary)?;
         let files = if self.on_primary {
             check_primary(self, given, &before)?

@@ -32,7 +32,7 @@ pub(super) fn instance(
         disks: Vec::new(),
         nics: Vec::new(),
         params: InstanceParams::default(),
-        tags: Tags::default().with(&source.tags).map_err(|why| Refusal(why.to_string()))?,
+        tags: Tags::default().with(&source.tags).map_err(|why| Refusal::other(why.to_string()))?,
         os: source.os.clone(),
         os_is_image: false,
         cloud_init: None,
@@ -63,7 +63,7 @@ pub(super) fn instance(
     instance.derive_template();
     for (index, nic) in source.nics.iter().enumerate() {
         add_nic(cluster, &mut instance, nic, Slot::Port(slots[&nic.id]))
-            .map_err(|why| Refusal(format!("NIC {index}: {why}")))?;
+            .map_err(|why| why.reworded(format!("NIC {index}: {why}")))?;
     }
     Ok((instance, origin))
 }
@@ -91,7 +91,7 @@ fn add_disk(
     let uuid = |part: usize| plan_parts::fresh_uuid(given, plan_parts::FILES + 5 * index + part);
     let adopt = |source: &SourceVolume, name: Uuid| {
         let missing = || {
-            Refusal(format!(
+            Refusal::not_found(format!(
                 "no storage pool has {}={}: gnt import ganeti cluster adds one",
                 source.pool.key(),
                 source.pool.place
@@ -157,8 +157,8 @@ fn add_nic(
     slot: Slot,
 ) -> Result<(), Refusal> {
     let network = source.network.as_ref().map(|name| allocation::network(cluster, name)).transpose();
-    let network =
-        network.map_err(|why| Refusal(format!("{why}: gnt import ganeti cluster adds Ganeti's networks")))?;
+    let network = network
+        .map_err(|why| why.reworded(format!("{why}: gnt import ganeti cluster adds Ganeti's networks")))?;
     source.ip.iter().try_for_each(|ip| addresses::instance_address_free(cluster, *ip, &instance.name))?;
     let SourceNic { id, name, mac, ip, params, network: _ } = source.clone();
     let params = if network.is_some() { Overrides::default() } else { params };
@@ -170,7 +170,7 @@ fn add_nic(
     let actual =
         NicSpec::of(cluster, instance, &nic).map_or("mode=none".to_owned(), |it| connection(it.params));
     if actual != wanted {
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "it has {wanted} in Ganeti, but would get {actual}: correct the network's connection, or the cluster's NIC mode with gnt cluster modify -N"
         )));
     }

@@ -63,7 +63,7 @@ impl Operation for GanetiClusterImport {
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         let (cluster, source) = (given.cluster, common::read(self.found.as_deref())?);
         if !cluster.hypervisor.boots() {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "its hypervisor is {}, which cannot run Ganeti's guests",
                 cluster.hypervisor.as_str()
             )));

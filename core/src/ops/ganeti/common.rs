@@ -19,20 +19,24 @@ pub(super) fn call(node: &NodeName, call: GanetiCall) -> Call {
 /// Returns what the master has read from Ganeti.
 pub(super) fn read<T>(found: Option<&T>) -> Result<&T, Refusal> {
     found.ok_or_else(|| {
-        Refusal("Ganeti's configuration is read only when the job is submitted: use --dry-run".to_owned())
+        Refusal::invalid(
+            "Ganeti's configuration is read only when the job is submitted: use --dry-run".to_owned(),
+        )
     })
 }
 
 pub(super) fn transition(cluster: &Cluster) -> Result<&Transition, Refusal> {
     cluster.transition.as_deref().ok_or_else(|| {
-        Refusal("no move from Ganeti is in progress: gnt import ganeti cluster begins one".to_owned())
+        Refusal::wrong_state(
+            "no move from Ganeti is in progress: gnt import ganeti cluster begins one".to_owned(),
+        )
     })
 }
 
 /// Returns the transition with the instances that Ganeti has now.
 pub(super) fn updated(cluster: &Cluster, source: &SourceCluster) -> Result<Transition, Refusal> {
     if let Some(other) = cluster.transition.as_ref().filter(|it| it.uuid != source.uuid) {
-        return Err(Refusal(format!(
+        return Err(Refusal::wrong_state(format!(
             "the move from the Ganeti cluster {} is not finished, and this is {}",
             other.name, source.name
         )));

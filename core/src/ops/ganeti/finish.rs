@@ -12,7 +12,6 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
-        lookup,
     },
     text,
 };
@@ -39,7 +38,7 @@ impl GanetiFinish {
             let by_uuid = cluster.instances.get(name).and_then(|it| transition.instances.get(&it.uuid));
             let found = by_uuid.or_else(|| all().find(|it| it.record.name == *name));
             found.ok_or_else(|| {
-                lookup::unknown("Ganeti instance", name.as_str(), all().map(|it| it.record.name.as_str()))
+                Refusal::unknown("Ganeti instance", name.as_str(), all().map(|it| it.record.name.as_str()))
             })
         };
         let selected: Vec<_> = if self.instances.is_empty() {
@@ -49,7 +48,7 @@ impl GanetiFinish {
         };
         match Vec::from_iter(selected.iter().filter(|it| it.custody == Custody::Ganeti))[..] {
             [] => Ok(selected),
-            ref left @ [first, ..] => Err(Refusal(format!(
+            ref left @ [first, ..] => Err(Refusal::wrong_state(format!(
                 "Ganeti still has {}, such as {}: import or remove them, or name only imported instances",
                 text::counted(left.len(), "instance"),
                 first.record.name
@@ -67,13 +66,13 @@ fn check_dispensable(
 ) -> Result<(), Refusal> {
     let GanetiRecord { uuid, name, .. } = &tracked.record;
     if !source.instances.iter().any(|it| it.record == tracked.record && it.state == AdminState::Offline) {
-        return Err(Refusal(format!(
+        return Err(Refusal::wrong_state(format!(
             "{name} was changed in Ganeti, or is not offline there: revert that, or use --abandon"
         )));
     }
     let mut replicas = cluster.instances.values().filter(|it| it.uuid == *uuid).flat_map(Instance::replicas);
     if !origin.leftovers.is_empty() && replicas.any(|it| it.state != CopyState::Consistent) {
-        return Err(Refusal(format!(
+        return Err(Refusal::wrong_state(format!(
             "the replicas of {name} are not in sync yet: run gnt instance sync-mirrors --wait {name}"
         )));
     }
@@ -142,7 +141,7 @@ impl Operation for GanetiFinish {
             .values()
             .find(|it| guards::is_retiring(cluster, it.record.uuid))
         {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "{} is not offline in Ganeti yet: gnt cluster verify shows the error",
                 it.record.name
             )));
@@ -152,7 +151,7 @@ impl Operation for GanetiFinish {
             return if self.instances.is_empty() {
                 Ok(plan.edit(end))
             } else {
-                Err(Refusal("--abandon takes no instances".to_owned()))
+                Err(Refusal::invalid("--abandon takes no instances".to_owned()))
             };
         }
         let source = common::read(self.found.as_deref())?;

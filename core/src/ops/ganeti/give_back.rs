@@ -74,12 +74,13 @@ impl Operation for GanetiGiveBack {
         plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         common::transition(cluster)?;
         let instance = plan_parts::instance_reachable(cluster, &self.instance)?;
-        let tracked =
-            cluster.tracked(instance.uuid).ok_or_else(|| Refusal("Ganeti has no record of it".to_owned()))?;
-        let origin = tracked.way_back(instance).map_err(Refusal)?;
+        let tracked = cluster
+            .tracked(instance.uuid)
+            .ok_or_else(|| Refusal::not_found("Ganeti has no record of it".to_owned()))?;
+        let origin = tracked.way_back(instance).map_err(Refusal::wrong_state)?;
         guards::check_unique(cluster, tracked)?;
         if let Some(node) = left_running(cluster, instance).next() {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "it has changed its primary node before, and may still run on {node}, which is offline"
             )));
         }

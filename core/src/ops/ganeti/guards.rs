@@ -27,13 +27,13 @@ pub(in crate::ops) fn check(
         && !plan.steps.is_empty()
         && row.op_id != InstanceShutdown::ROW.op_id
     {
-        return Err(Refusal("it is not offline in Ganeti yet: the master keeps trying, and gnt cluster verify shows the error".to_owned()));
+        return Err(Refusal::wrong_state("it is not offline in Ganeti yet: the master keeps trying, and gnt cluster verify shows the error".to_owned()));
     }
     let Some(after) = plan.claim() else { return Ok(()) };
     for other in cluster.in_ganeti().filter(|other| other.record.uuid != after.uuid) {
         let old = before.map(|before| shared(before, other)).unwrap_or_default();
         if let Some(new) = shared(after, other).iter().find(|it| !old.contains(it)) {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "the {new} is reserved for the Ganeti instance {}; if that is gone, run gnt import ganeti cluster",
                 other.record.name
             )));
@@ -65,5 +65,5 @@ pub(super) fn check_unique(cluster: &Cluster, tracked: &Tracked) -> Result<(), R
     let conflict = others.find_map(|it| {
         Some(format!("instance {} already has the {}", it.name, shared(it, tracked).first()?))
     });
-    conflict.map(Refusal).map_or(Ok(()), Err)
+    conflict.map(Refusal::in_use).map_or(Ok(()), Err)
 }

@@ -140,13 +140,16 @@ impl Operation for GanetiInstanceImport {
         common::transition(cluster)?;
         let source = common::read(self.found.as_deref())?.clone();
         if let Some(same) = cluster.instances.values().find(|it| it.uuid == source.record.uuid) {
-            return Err(Refusal(format!("it is already imported, as instance {}", same.name)));
+            return Err(Refusal::already_exists(format!(
+                "it is already imported, as instance {}",
+                same.name
+            )));
         }
         let is_live = self.live && source.state == AdminState::Up;
         if let Some(reasons) =
             source.assessment.against(if is_live { Verdict::Live } else { Verdict::Reboot })
         {
-            return Err(Refusal(reasons));
+            return Err(Refusal::other(reasons));
         }
         source
             .nodes()

@@ -70,7 +70,9 @@ impl Merge {
 
     fn tags(&mut self, object: Tagged, add: &Tags) -> Result<(), Refusal> {
         let own = self.cluster.tags_of(&object).cloned().unwrap_or_default();
-        if own.with(add).map_err(|why| Refusal(format!("too many tags for one object: {why}")))? != own {
+        if own.with(add).map_err(|why| Refusal::invalid(format!("too many tags for one object: {why}")))?
+            != own
+        {
             self.edit(Edit::TagsChange { object, add: add.clone(), remove: Tags::default() });
         }
         Ok(())
@@ -92,7 +94,7 @@ impl Merge {
             }
         }
         if allowed.directories.len() > ALLOWED_ITEMS_MAX {
-            return Err(Refusal("Ganeti's parameters name too many files: allow their directories with gnt cluster modify --allow-path".to_owned()));
+            return Err(Refusal::invalid("Ganeti's parameters name too many files: allow their directories with gnt cluster modify --allow-path".to_owned()));
         }
         self.edit(Edit::AllowedSet { allowed });
         Ok(())
@@ -116,7 +118,9 @@ impl Merge {
         }
         let defaults = self.choose("the default parameters or the instance policy", own, merged);
         if defaults.os.len() > OS_DEFAULTS_MAX {
-            return Err(Refusal(format!("at most {OS_DEFAULTS_MAX} OS definitions can have defaults")));
+            return Err(Refusal::no_capacity(format!(
+                "at most {OS_DEFAULTS_MAX} OS definitions can have defaults"
+            )));
         }
         resolve(&[&defaults.nic]).check()?;
         self.edit(Edit::DefaultsSet { defaults: Box::new(defaults) });
@@ -187,7 +191,7 @@ impl Merge {
             .unwrap_or(&source)
             .clone();
         let other_subnet = (own.subnet != source.subnet)
-            .then(|| Refusal(format!("network {} here has the subnet {}", own.name, own.subnet)));
+            .then(|| Refusal::invalid(format!("network {} here has the subnet {}", own.name, own.subnet)));
         let candidate = Network { uuid: own.uuid, ..source.clone() };
         let conflict = other_subnet.or_else(|| {
             add::check_addresses(&self.cluster, &candidate)

@@ -13,7 +13,7 @@ use crate::{
 
 #[track_caller]
 fn assert_refused(cluster: &Cluster, op: &impl Operation, part: &str) {
-    let why = after(cluster, op).err().unwrap().0;
+    let why = after(cluster, op).err().unwrap().message;
     assert!(why.contains(part), "{why}");
 }
 

@@ -26,11 +26,11 @@ pub fn try_import(config: &GanetiConfig, source: &SourceCluster, instances: &mut
                 .err()
         };
         if let Some(why) = refusal(false) {
-            instance.assessment.add(Verdict::Refused, why.0, "change that in Ganeti before the move");
+            instance.assessment.add(Verdict::Refused, why.message, "change that in Ganeti before the move");
         } else if let Some(why) =
             (instance.assessment.verdict() == Verdict::Live).then(|| refusal(true)).flatten()
         {
-            instance.assessment.add(Verdict::Reboot, why.0, "import it with a reboot");
+            instance.assessment.add(Verdict::Reboot, why.message, "import it with a reboot");
         }
     }
 }

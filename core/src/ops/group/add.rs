@@ -57,7 +57,7 @@ impl Operation for GroupAdd {
             name: self.name.clone(),
             alloc_policy: self.alloc_policy,
             tags: Tags::default(),
-            ipolicy: ipolicy.map_err(|why| Refusal(why.0))?,
+            ipolicy: ipolicy.map_err(|why| Refusal::invalid(why.0))?,
         })
     }
 

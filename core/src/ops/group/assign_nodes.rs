@@ -24,14 +24,14 @@ fn check_reach(cluster: &Cluster, group: &Group, node: &NodeName) -> Result<(), 
     for instance in instances {
         let mut pools = instance.disks.iter().filter_map(|disk| cluster.pools.get(&disk.volume.pool));
         if let Some(pool) = pools.find(|pool| !pool.is_reached_by(group.uuid)) {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "node {node} has instance {}, whose storage pool {} group {} does not reach",
                 instance.name, pool.name, group.name
             )));
         }
         let mut networks = instance.nics.iter().filter_map(|nic| cluster.network_of(nic));
         if let Some(network) = networks.find(|network| !network.groups.contains_key(&group.uuid)) {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "node {node} has instance {}, whose network {} is not connected to group {}; \
                  to connect it: gnt-network connect {} {}",
                 instance.name, network.name, group.name, network.name, group.name
@@ -74,7 +74,7 @@ impl Operation for GroupAssignNodes {
     fn check(&self, given: CheckInput<'_>) -> Result<Group, Refusal> {
         let group = lookup::group(given.cluster, &self.group)?;
         if self.nodes.is_empty() {
-            return Err(Refusal("nothing to change: specify at least one node".to_owned()));
+            return Err(Refusal::invalid("nothing to change: specify at least one node".to_owned()));
         }
         for name in &self.nodes {
             lookup::node(given.cluster, name)?;

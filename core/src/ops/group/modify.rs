@@ -59,14 +59,14 @@ impl Operation for GroupModify {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = lookup::group(given.cluster, &self.name)?.clone();
         if self.alloc_policy.is_none() && self.ipolicy.is_empty() {
-            return Err(Refusal(
+            return Err(Refusal::invalid(
                 "nothing to change: specify an allocation policy or an instance policy".to_owned(),
             ));
         }
         let ipolicy = before.ipolicy.changed_for_group(&self.ipolicy, &given.cluster.defaults.ipolicy);
         let after = Group {
             alloc_policy: self.alloc_policy.unwrap_or(before.alloc_policy),
-            ipolicy: ipolicy.map_err(|why| Refusal(why.0))?,
+            ipolicy: ipolicy.map_err(|why| Refusal::invalid(why.0))?,
             ..before.clone()
         };
         Ok(Checked { before, after })

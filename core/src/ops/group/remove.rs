@@ -49,20 +49,22 @@ impl Operation for GroupRemove {
         let nodes = lookup::node_names(given.cluster.nodes_in(group.uuid).map(|node| &node.name));
         if !nodes.is_empty() {
             let advice = "assign them to another group first";
-            return Err(Refusal(format!("group {name} still has the nodes {nodes}: {advice}")));
+            return Err(Refusal::in_use(format!("group {name} still has the nodes {nodes}: {advice}")));
         }
         if given.cluster.groups.len() == 1 {
-            return Err(Refusal(format!("group {name} is the last group, and a cluster needs at least one")));
+            return Err(Refusal::wrong_state(format!(
+                "group {name} is the last group, and a cluster needs at least one"
+            )));
         }
         let connected =
             given.cluster.networks.values().filter(|network| network.groups.contains_key(&group.uuid));
         let connected: Vec<&str> = connected.map(|network| network.name.as_str()).collect();
         if !connected.is_empty() {
             let networks = connected.join(", ");
-            return Err(Refusal(format!("group {name} is connected to networks: {networks}")));
+            return Err(Refusal::in_use(format!("group {name} is connected to networks: {networks}")));
         }
         if let Some(pool) = given.cluster.pools.iter().find(|pool| pool.groups.contains(&group.uuid)) {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "storage pool {} names group {name}: change that with gnt-storage modify --groups",
                 pool.name
             )));

@@ -50,7 +50,7 @@ impl Operation for GroupRename {
     fn check(&self, given: CheckInput<'_>) -> Result<Group, Refusal> {
         let group = lookup::group(given.cluster, &self.name)?;
         if self.name == self.new_name {
-            return Err(Refusal(format!("group {} already has this name", self.name)));
+            return Err(Refusal::invalid(format!("group {} already has this name", self.name)));
         }
         lookup::group_name_free(given.cluster, &self.new_name)?;
         Ok(group.clone())

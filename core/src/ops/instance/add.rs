@@ -98,25 +98,31 @@ pub struct Checked {
 /// Returns the requested OS, or else the exported one.
 fn check_os(op: &InstanceAdd, export: Option<&Export>) -> Result<OsName, Refusal> {
     if op.no_install && export.is_some() {
-        return Err(Refusal("an import restores the disks of its export: omit --no-install".to_owned()));
+        return Err(Refusal::invalid(
+            "an import restores the disks of its export: omit --no-install".to_owned(),
+        ));
     }
     let os = op.os.clone().or_else(|| export.map(|export| export.os.clone()));
-    os.or_else(|| OsName::parse("none").ok().filter(|_| op.no_install || op.adopts_first_disk()))
-        .ok_or_else(|| Refusal("an OS definition is required (`none` creates empty disks)".to_owned()))
+    os.or_else(|| OsName::parse("none").ok().filter(|_| op.no_install || op.adopts_first_disk())).ok_or_else(
+        || Refusal::invalid("an OS definition is required (`none` creates empty disks)".to_owned()),
+    )
 }
 
 /// Checks that both nodes may get instances and that the template agrees with their number. Returns the primary.
 fn check_nodes<'a>(op: &'a InstanceAdd, cluster: &Cluster) -> Result<&'a NodeName, Refusal> {
-    let primary = op.primary.as_ref().ok_or_else(|| Refusal("no primary node was chosen".to_owned()))?;
+    let primary =
+        op.primary.as_ref().ok_or_else(|| Refusal::invalid("no primary node was chosen".to_owned()))?;
     lookup::node_for_instances(cluster, primary)?;
     let template = op.template.as_str();
     match (op.template.has_copies(), &op.secondary) {
-        (true, None) => Err(Refusal(format!("the disk template {template} needs a secondary node"))),
+        (true, None) => Err(Refusal::invalid(format!("the disk template {template} needs a secondary node"))),
         (true, Some(secondary)) if secondary == primary => {
-            Err(Refusal(format!("node {secondary} cannot be both primary and secondary")))
+            Err(Refusal::invalid(format!("node {secondary} cannot be both primary and secondary")))
         }
         (true, Some(secondary)) => lookup::node_for_instances(cluster, secondary).map(|_| primary),
-        (false, Some(_)) => Err(Refusal(format!("the disk template {template} has no secondary node"))),
+        (false, Some(_)) => {
+            Err(Refusal::invalid(format!("the disk template {template} has no secondary node")))
+        }
         (false, None) => Ok(primary),
     }
 }
@@ -144,7 +150,9 @@ fn bare_instance(
         disks: Vec::new(),
         nics: Vec::new(),
         params: export.map(|export| export.params.clone()).unwrap_or_default(),
-        tags: Tags::default().with(tags).map_err(|why| Refusal(format!("instance {}: {why}", op.name)))?,
+        tags: Tags::default()
+            .with(tags)
+            .map_err(|why| Refusal::invalid(format!("instance {}: {why}", op.name)))?,
         os: check_os(op, export)?,
         os_is_image: export.is_some_and(|export| export.os_is_image),
         cloud_init: export.and_then(|export| export.cloud_init.clone()),
@@ -223,7 +231,9 @@ fn set_up_os(
     }
     if instance.os_is_image && !op.template.has_disks() && export.is_none() && !op.no_install {
         let (os, template) = (&instance.os, op.template.as_str());
-        return Err(Refusal(format!("image {os} needs a disk, but the disk template {template} has none")));
+        return Err(Refusal::invalid(format!(
+            "image {os} needs a disk, but the disk template {template} has none"
+        )));
     }
     install::change_params(instance, &op.os_params, &op.os_params_private)?;
     // Under its own name an import restores a machine. Under another it is a clone, which needs its own SSH host keys.
@@ -245,7 +255,7 @@ fn add_devices(
     original: Option<&Original>,
 ) -> Result<(), Refusal> {
     if op.no_nics && !op.nics.is_empty() {
-        return Err(Refusal("specify NICs or --no-nics, not both".to_owned()));
+        return Err(Refusal::invalid("specify NICs or --no-nics, not both".to_owned()));
     }
     let state = if op.no_wait_for_sync { CopyState::Inconsistent } else { CopyState::Consistent };
     draft.reserve_addresses(&op.nics);
@@ -267,7 +277,7 @@ fn add_devices(
     }
     if op.template.has_disks() && draft.instance.disks.is_empty() {
         let template = op.template.as_str();
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "the disk template {template} needs at least one disk: specify -s SIZE or --disk 0:size=SIZE"
         )));
     }
@@ -432,7 +442,7 @@ impl Operation for InstanceAdd {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let cluster = given.cluster;
         if cluster.instances.contains_key(&self.name) {
-            return Err(Refusal(format!("instance {} already exists", self.name)));
+            return Err(Refusal::already_exists(format!("instance {} already exists", self.name)));
         }
         let primary = check_nodes(self, cluster)?;
         let original = self.clone_of.as_ref().map(|source| source.check(self, cluster)).transpose()?;
@@ -452,7 +462,7 @@ impl Operation for InstanceAdd {
         if self.installs(&instance) {
             warnings.extend(install::check(cluster, &instance, &self.os_params_secret)?);
         } else if !self.os_params_secret.is_empty() {
-            return Err(Refusal(
+            return Err(Refusal::invalid(
                 "secret OS parameters are not stored, so they need an installation".to_owned(),
             ));
         }

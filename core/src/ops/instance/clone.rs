@@ -89,22 +89,25 @@ impl CloneSource {
     /// Returns the source, if its disks can be read and it still is what the job has locked.
     pub(super) fn check(&self, op: &InstanceAdd, cluster: &Cluster) -> Result<Original, Refusal> {
         if op.source.is_some() || op.no_install || op.os.is_some() {
-            return Err(Refusal(
+            return Err(Refusal::invalid(
                 "a clone gets the disks and the OS of its source: specify no other".to_owned(),
             ));
         }
         let (original, name) = (self.find(cluster)?, &self.instance);
         if cluster.is_unconfirmed(&original.instance) {
-            return Err(Refusal(format!("{name} cannot be read, because {}", Unconfirmed::REASON)));
+            return Err(Refusal::wrong_state(format!(
+                "{name} cannot be read, because {}",
+                Unconfirmed::REASON
+            )));
         }
         for (node, _) in &original.disks {
             lookup::node_with_disks(cluster, node)
-                .map_err(|why| Refusal(format!("the disks of {name} are unavailable: {why}")))?;
+                .map_err(|why| why.reworded(format!("the disks of {name} are unavailable: {why}")))?;
         }
         if original.networks().any(|it| !self.expected_networks.contains(it))
             || op.template != self.template(op, &original)
         {
-            return Err(Refusal(format!(
+            return Err(Refusal::conflict(format!(
                 "{name} changed after this job was submitted: submit the clone again"
             )));
         }

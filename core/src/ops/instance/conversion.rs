@@ -28,7 +28,7 @@ pub(super) fn is_requested(op: &InstanceModify) -> bool {
 pub(super) fn check(op: &InstanceModify, cluster: &Cluster, before: &Instance) -> Result<(), Refusal> {
     let (name, to_mirror) = (&before.name, op.template.is_some_and(DiskTemplate::has_copies));
     if op.secondary.is_some() && !to_mirror {
-        return Err(Refusal(
+        return Err(Refusal::invalid(
             "only a conversion to the disk template mirror takes a secondary node".to_owned(),
         ));
     }
@@ -39,21 +39,21 @@ pub(super) fn check(op: &InstanceModify, cluster: &Cluster, before: &Instance) -
     if op.template == Some(before.template)
         && (to_mirror || (op.pool.is_none() && before.template_name(DiskTemplate::as_str) == from))
     {
-        return Err(Refusal(format!("instance {name} already has the disk template {from}")));
+        return Err(Refusal::wrong_state(format!("instance {name} already has the disk template {from}")));
     }
     if !before.template.has_disks() || !to.has_disks() {
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "conversion from the disk template {from} to {} is not supported: both must have disks",
             to.as_str()
         )));
     }
     if op.disks.iter().any(|change| !matches!(change, DeviceChange::Modify { .. })) {
-        return Err(Refusal(
+        return Err(Refusal::invalid(
             "convert or move disks, and add or remove disks, in separate commands".to_owned(),
         ));
     }
     if to_mirror && op.secondary.is_none() {
-        return Err(Refusal(
+        return Err(Refusal::invalid(
             "the disk template mirror needs a secondary node: specify one with -n NODE".to_owned(),
         ));
     }
@@ -70,7 +70,7 @@ impl Draft<'_> {
             .first()
             .filter(|_| self.instance.template.has_copies() && !disks.iter().any(|disk| disk.is_local()))
         {
-            Some(disk) => Err(Refusal(format!(
+            Some(disk) => Err(Refusal::invalid(format!(
                 "the disk template mirror needs a local pool, but pool {} is shared",
                 disk.volume.pool
             ))),
@@ -136,7 +136,7 @@ impl Draft<'_> {
         match op.template {
             Some(_) => self.check_mirrorable(),
             None if self.instance == before => {
-                Err(Refusal("nothing to move: the disks are already in that pool".to_owned()))
+                Err(Refusal::wrong_state("nothing to move: the disks are already in that pool".to_owned()))
             }
             None => Ok(()),
         }

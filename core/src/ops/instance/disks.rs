@@ -29,7 +29,9 @@ const FIRMWARE_STORE_MIB: u64 = 1;
 /// Refuses a disk size that is out of bounds.
 pub(crate) fn check_size(label: &str, size_mib: u64) -> Result<(), Refusal> {
     if !(1..=DISK_MIB_MAX).contains(&size_mib) {
-        return Err(Refusal(format!("the size of disk {label} must be from 1M to 1024T, not {size_mib}M")));
+        return Err(Refusal::invalid(format!(
+            "the size of disk {label} must be from 1M to 1024T, not {size_mib}M"
+        )));
     }
     Ok(())
 }
@@ -45,7 +47,9 @@ impl Draft<'_> {
         let template = self.instance.template;
         if !template.has_disks() {
             let template = template.as_str();
-            return Err(Refusal(format!("the disk template {template} has no disks: omit the disk sizes")));
+            return Err(Refusal::invalid(format!(
+                "the disk template {template} has no disks: omit the disk sizes"
+            )));
         }
         let (index, slot) = draft::place(self.instance.data_disks(), &self.instance.nics, index, DISKS_MAX)?;
         let label =
@@ -54,7 +58,7 @@ impl Draft<'_> {
         let size_mib = settings
             .size_mib
             .or_else(adopted_mib)
-            .ok_or_else(|| Refusal(format!("disk {label} needs a size, such as size=10G")))?;
+            .ok_or_else(|| Refusal::invalid(format!("disk {label} needs a size, such as size=10G")))?;
         check_size(&label, size_mib)?;
         self.insert_volume(index, slot, size_mib, &settings.volume.or(&self.storage), state)?;
         let disk = &mut self.instance.disks[index];
@@ -150,12 +154,12 @@ impl Draft<'_> {
             DeviceChange::Modify { device, settings } => {
                 let index = lookup::device(name, self.instance.data_disks(), device)?;
                 if settings.volume.adopt.is_some() {
-                    return Err(Refusal(
+                    return Err(Refusal::invalid(
                         "only a new disk can adopt a volume: use --disk add:adopt=NAME".to_owned(),
                     ));
                 }
                 if let Some(size_mib) = settings.size_mib {
-                    return Err(Refusal(format!(
+                    return Err(Refusal::invalid(format!(
                         "only a new disk takes a size: use gnt-instance grow-disk --absolute {name} {index} {size_mib}M"
                     )));
                 }
@@ -184,7 +188,7 @@ pub(super) fn check_changes(cluster: &Cluster, before: &Instance, after: &Instan
     let (added, removed) = (only_in(after, before), only_in(before, after));
     if !removed.is_empty() && after.data_disks().is_empty() {
         let template = after.template.as_str();
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "its last disk cannot be removed: the disk template {template} needs one"
         )));
     }

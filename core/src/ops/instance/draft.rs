@@ -77,7 +77,9 @@ impl<'a> Draft<'a> {
                 let ip = ip.filter(|ip| other.ip.is_some_and(|other| other.to_canonical() == *ip));
                 let mac = (nic.mac == other.mac).then(|| format!("MAC address {}", nic.mac));
                 if let Some(shared) = mac.or(ip.map(|ip| format!("address {ip}"))) {
-                    return Err(Refusal(format!("NICs {first} and {second} cannot both have the {shared}")));
+                    return Err(Refusal::invalid(format!(
+                        "NICs {first} and {second} cannot both have the {shared}"
+                    )));
                 }
             }
         }
@@ -94,11 +96,11 @@ pub(super) fn place<D: Device>(
 ) -> Result<(usize, Slot), Refusal> {
     let (kind, count) = (D::KIND, devices.len());
     if count >= count_max {
-        return Err(Refusal(format!("an instance can have at most {count_max} {kind}s")));
+        return Err(Refusal::invalid(format!("an instance can have at most {count_max} {kind}s")));
     }
     let index = index.unwrap_or(count);
     if index > count {
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "a new {kind} cannot have the index {index}: expected 0 to {count}, or -1"
         )));
     }
@@ -115,7 +117,10 @@ pub(super) fn name_free<D: Device>(
 ) -> Result<(), Refusal> {
     let Some(name) = name else { return Ok(()) };
     if devices.iter().enumerate().any(|(other, device)| other != index && device.name() == Some(name)) {
-        return Err(Refusal(format!("another {} of the instance already has the name {name}", D::KIND)));
+        return Err(Refusal::invalid(format!(
+            "another {} of the instance already has the name {name}",
+            D::KIND
+        )));
     }
     Ok(())
 }

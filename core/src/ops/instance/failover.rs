@@ -105,10 +105,13 @@ fn check_disk(
     copies.sort_by_key(|copy| copy.state);
     let mut copies = copies.into_iter();
     let Some(taken) = copies.next() else {
-        return Err(Refusal(format!("disk {name} of {} has no replica: add a mirror first", instance.name)));
+        return Err(Refusal::wrong_state(format!(
+            "disk {name} of {} has no replica: add a mirror first",
+            instance.name
+        )));
     };
     if taken.state != CopyState::Consistent && !op.ignore_consistency {
-        return Err(Refusal(format!(
+        return Err(Refusal::wrong_state(format!(
             "the replica of {name} on {} is {} and is missing writes (--ignore-consistency uses it anyway)",
             taken.node,
             taken.state.as_str()

@@ -59,9 +59,10 @@ impl Hotplug {
     /// Accepts that a change waits for the next start, unless hotplug is required.
     fn defer(self, why: impl FnOnce() -> String) -> Result<(), Refusal> {
         match self {
-            Hotplug::Required => {
-                Err(Refusal(format!("{}; without --hotplug, the change waits for the next start", why())))
-            }
+            Hotplug::Required => Err(Refusal::invalid(format!(
+                "{}; without --hotplug, the change waits for the next start",
+                why()
+            ))),
             Hotplug::AddRemove | Hotplug::IfPossible | Hotplug::Never => Ok(()),
         }
     }
@@ -92,7 +93,7 @@ impl Changes {
         changes.compare_nics(cluster, before, after)?;
         let is_empty = changes.unplugged.is_empty() && changes.plugged.is_empty();
         if !is_empty && let Err(why) = lookup::node_online(cluster, &before.primary) {
-            return mode.defer(|| why.0).map(|()| Changes::default());
+            return mode.defer(|| why.message).map(|()| Changes::default());
         }
         Ok(changes)
     }

@@ -107,16 +107,16 @@ impl ImportSource {
     fn find<'a>(&'a self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
         if let Some(path) = self.path() {
             return self.found.as_deref().ok_or_else(|| {
-                Refusal(format!("{path} is read only when the import is submitted: use --dry-run"))
+                Refusal::invalid(format!("{path} is read only when the import is submitted: use --dry-run"))
             });
         }
         let by_uuid = Uuid::try_parse(&self.export).ok().and_then(|uuid| cluster.exports.get(&uuid));
         match by_uuid.filter(|export| export.node == self.node) {
             Some(_) if self.generation.is_some() => {
-                Err(Refusal("a UUID names one export: omit the generation".to_owned()))
+                Err(Refusal::invalid("a UUID names one export: omit the generation".to_owned()))
             }
             Some(export) if self.expected_instance.as_ref().is_some_and(|name| *name != export.instance) => {
-                Err(Refusal(
+                Err(Refusal::conflict(
                     "the export changed after this job was submitted: submit the import again".to_owned(),
                 ))
             }
@@ -159,11 +159,16 @@ impl ImportSource {
         const RAW: &str = "or --raw if the dumps are disk images";
         let (node, os) = (&self.node, &instance.os);
         if self.raw && self.ganeti.is_none() {
-            Err(Refusal(format!("{} is not the directory of a Ganeti export: omit --raw", self.export)))
+            Err(Refusal::invalid(format!(
+                "{} is not the directory of a Ganeti export: omit --raw",
+                self.export
+            )))
         } else if self.runs_script() && (os.is_none() || instance.os_is_image) {
-            Err(Refusal(format!("OS {os} has no import script: specify an OS definition with -o, {RAW}")))
+            Err(Refusal::invalid(format!(
+                "OS {os} has no import script: specify an OS definition with -o, {RAW}"
+            )))
         } else if self.runs_script() && instance.primary != *node {
-            Err(Refusal(format!(
+            Err(Refusal::invalid(format!(
                 "the import script must run on the node that has the dumps: specify -n {node}, {RAW}"
             )))
         } else {
@@ -314,7 +319,7 @@ pub(super) fn restore_disks(
         if is_clone { ("a clone", "the source's disk") } else { ("an import", "the export's image") };
     if !op.template.has_disks() && !export.disks.is_empty() {
         let template = op.template.as_str();
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "the disk template {template} has no disks, but {origin} has: choose another template"
         )));
     }
@@ -325,7 +330,7 @@ pub(super) fn restore_disks(
         }
         let requested = requested.get(index).cloned().unwrap_or_default();
         if let Some(id) = &requested.volume.adopt {
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "{action} would overwrite volume {id}: omit adopt= for disk {index}"
             )));
         }
@@ -333,7 +338,9 @@ pub(super) fn restore_disks(
         if size_mib < saved.size_mib {
             let label = saved.name.as_ref().map_or_else(|| index.to_string(), ToString::to_string);
             let (size, image) = (text::size(size_mib), text::size(saved.size_mib));
-            return Err(Refusal(format!("disk {label} of {size} is too small for {image_of} of {image}")));
+            return Err(Refusal::invalid(format!(
+                "disk {label} of {size} is too small for {image_of} of {image}"
+            )));
         }
         let settings = DiskSettings {
             size_mib: Some(size_mib),
@@ -371,7 +378,7 @@ pub(super) fn restore_nics(
     let saved: Vec<ExportedNic> =
         saved.iter().filter(|_| !op.no_nics).map(|nic| current(draft.cluster, nic)).collect();
     if saved.iter().any(|nic| !source.expected_nics.contains(nic)) {
-        return Err(Refusal(format!(
+        return Err(Refusal::conflict(format!(
             "a NIC in the export of {name} changed after this job was submitted: submit the import again"
         )));
     }
@@ -383,7 +390,7 @@ pub(super) fn restore_nics(
         let requested = requested(index);
         let network = source.network(nic).filter(|_| requested.network.is_none());
         restore_nic(draft, nic, requested, network).map_err(|why| match network {
-            Some(network) => Refusal(format!(
+            Some(network) => why.reworded(format!(
                 "{name} was exported in network {network} (--network NAME or --network none overrides it): {why}"
             )),
             None => why,
@@ -415,7 +422,7 @@ fn restore_nic(
         .instances
         .with_mac(saved.mac)
         .map(|other| format!("instance {} has {}", other.name, saved.mac));
-    let claim = draft.context.pending_addresses.check_mac(saved.mac).err().map(|why| why.0);
+    let claim = draft.context.pending_addresses.check_mac(saved.mac).err().map(|why| why.message);
     match (settings.mac, owner.or(claim)) {
         (Some(_), _) => {}
         (None, Some(why)) => {

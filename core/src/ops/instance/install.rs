@@ -21,7 +21,7 @@ const CLOUD_MEMORY_MIB_MIN: u64 = 256;
 pub(super) fn set_os(cluster: &Cluster, instance: &mut Instance, os: &OsName) -> Result<(), Refusal> {
     instance.os_is_image = cluster.images.contains_key(&os.base());
     if instance.os_is_image && os.variant().is_some() {
-        return Err(Refusal(format!("{} is an image, and has no variants", os.base())));
+        return Err(Refusal::invalid(format!("{} is an image, and has no variants", os.base())));
     }
     refuse_iso(cluster, os)?;
     instance.os = os.clone();
@@ -30,7 +30,7 @@ pub(super) fn set_os(cluster: &Cluster, instance: &mut Instance, os: &OsName) ->
 
 fn refuse_iso(cluster: &Cluster, os: &OsName) -> Result<(), Refusal> {
     if cluster.images.get(os).is_some_and(|image| image.is_iso()) {
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "{os} is an ISO image, not a disk: boot from it with -o none -H cdrom_image_path={os},boot_order=cdrom"
         )));
     }
@@ -63,7 +63,9 @@ pub(super) fn change_cloud_init(
     let before = instance.cloud_init.take();
     if !change.enabled.unwrap_or(before.is_some() || change.has_content() || is_implied) {
         if change.has_content() {
-            return Err(Refusal("SSH keys and user data need cloud-init: omit --no-cloud-init".to_owned()));
+            return Err(Refusal::invalid(
+                "SSH keys and user data need cloud-init: omit --no-cloud-init".to_owned(),
+            ));
         }
         return Ok(());
     }
@@ -101,12 +103,15 @@ pub(super) fn check(
     }
     let (name, os) = (&instance.name, &instance.os);
     let image = cluster.images.get(os).ok_or_else(|| {
-        Refusal(format!("image {os} has been removed: add it again, or specify another OS with -o"))
+        Refusal::not_found(format!(
+            "image {os} has been removed: add it again, or specify another OS with -o"
+        ))
+        .about("image", os)
     })?;
     refuse_iso(cluster, os)?;
     let (needed, found) = (image.content.disk_mib_min(), instance.disk_size_mib(0));
     if found < needed {
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "image {os} does not fit on disk 0: it needs {needed}M, and the disk has {found}M"
         )));
     }

@@ -105,7 +105,7 @@ impl InstanceMigrate {
         if self.allow_failover {
             Ok(Some(obstacle))
         } else {
-            Err(Refusal(format!(
+            Err(Refusal::wrong_state(format!(
                 "{obstacle}: use {} instead",
                 if self.copies(instance) { "move" } else { "failover" }
             )))
@@ -120,14 +120,14 @@ fn turned(before: &Instance, target: &NodeName) -> Result<Instance, Refusal> {
     for (index, disk) in after.disks.iter_mut().enumerate().filter(|(_, disk)| disk.is_local()) {
         let label = disk.label(index);
         let [copy] = &mut disk.mirrors[..] else {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "disk {label} of {} has {} replicas, but migration needs exactly one",
                 before.name,
                 disk.mirrors.len()
             )));
         };
         if copy.state != CopyState::Consistent {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "the replica of {label} on {} is {}: it must be in sync",
                 copy.node,
                 copy.state.as_str()

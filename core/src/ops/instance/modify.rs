@@ -160,7 +160,7 @@ impl InstanceModify {
             after.notes = notes.clone();
         }
         if let Some(name) = &self.project {
-            after.project = given.cluster.project_named(name).map_err(Refusal)?.uuid;
+            after.project = given.cluster.project_named(name)?.uuid;
         }
         install::change_params(&mut after, &self.os_params, &self.os_params_private)?;
         let fresh_id = plan_parts::fresh_uuid(given, plan_parts::OBJECT);
@@ -208,7 +208,7 @@ impl InstanceModify {
             && before.firmware_store().is_none()
         {
             if converts {
-                return Err(Refusal(
+                return Err(Refusal::invalid(
                     "change the disk template and the firmware in separate commands".to_owned(),
                 ));
             }
@@ -383,7 +383,7 @@ impl Operation for InstanceModify {
         if self.is_empty() && self.secondary.is_none() {
             let words =
                 "specify parameters, disks, NICs, an OS, a disk template, notes, --offline or --online";
-            return Err(Refusal(format!("nothing to change: {words}")));
+            return Err(Refusal::invalid(format!("nothing to change: {words}")));
         }
         if self.offline.is_some() {
             plan_parts::refuse_up(before)?;
@@ -400,7 +400,7 @@ impl Operation for InstanceModify {
         let hotplug = hotplug::Changes::new(self.hotplug, cluster, before, &after)?;
         warnings.extend(pending_warning(cluster, before, &after, &hotplug));
         if before.up && !self.nics.is_empty() && !volumes::moved(before, &after).is_empty() {
-            return Err(Refusal(
+            return Err(Refusal::invalid(
                 "move the disks of a running instance and change its NICs in separate commands".to_owned(),
             ));
         }

@@ -46,16 +46,17 @@ pub struct Checked {
 fn check_left(before: &Instance) -> Result<(), Refusal> {
     let (name, node) = (&before.name, &before.primary);
     if before.up {
-        return Err(Refusal(format!(
+        return Err(Refusal::node_unavailable(format!(
             "node {node} is marked offline, and {name} is up there: first mark it down with \
              gnt-instance shutdown"
-        )));
+        ))
+        .about("node", node));
     }
     if before.template.reach() == Reach::Primary {
-        return Err(Refusal(format!(
+        return Err(Refusal::node_unavailable(format!(
             "node {node} is marked offline and holds the disks of {name}: gnt-instance recreate-disks -n NODE \
              creates new, empty disks on another node"
-        )));
+        )).about("node", node));
     }
     Ok(())
 }
@@ -115,7 +116,7 @@ impl Operation for InstanceMove {
         plan_parts::check_shutdown_timeout(self.shutdown_timeout_s)?;
         let before = lookup::instance(given.cluster, &self.instance)?.clone();
         if before.template.has_copies() {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "the disks of {} are mirrored (template {}): make {} its secondary node (replace-disks -n), \
                  then migrate it or fail it over",
                 self.instance,
@@ -123,14 +124,15 @@ impl Operation for InstanceMove {
                 self.node.as_ref().map_or("another node", NodeName::as_str)
             )));
         }
-        let node = self.node.as_ref().ok_or_else(|| Refusal("no target node was chosen".to_owned()))?;
+        let node =
+            self.node.as_ref().ok_or_else(|| Refusal::invalid("no target node was chosen".to_owned()))?;
         if lookup::node(given.cluster, &before.primary)?.offline {
             check_left(&before)?;
         } else {
             plan_parts::instance_reachable(given.cluster, &self.instance)?;
         }
         if *node == before.primary {
-            return Err(Refusal(format!("{} is already on node {node}", self.instance)));
+            return Err(Refusal::wrong_state(format!("{} is already on node {node}", self.instance)));
         }
         lookup::node_for_instances(given.cluster, node)?;
         allocation::node_for(given.cluster, &before, node)?;

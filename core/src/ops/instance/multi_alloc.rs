@@ -73,15 +73,16 @@ impl Operation for InstanceMultiAlloc {
         for add in &self.instances {
             let name = &add.name;
             if !names.insert(name) {
-                return Err(Refusal(format!("instance {name} is listed twice")));
+                return Err(Refusal::invalid(format!("instance {name} is listed twice")));
             }
             if given.cluster.instances.contains_key(name) {
-                return Err(Refusal(format!("instance {name} already exists")));
+                return Err(Refusal::already_exists(format!("instance {name} already exists"))
+                    .about("instance", name));
             }
             if add.open_roles(given.cluster).is_none() {
                 let context = &given.context.with_stand_ins(add.adopted());
                 add.check(CheckInput { context, ..given })
-                    .map_err(|why| Refusal(format!("{name}: {why}")))?;
+                    .map_err(|why| why.reworded(format!("{name}: {why}")))?;
             }
         }
         Ok(())

@@ -88,7 +88,7 @@ impl<'a> Draft<'a> {
                 if inherits_network(settings)
                     && network.is_some_and(|network| !locked.contains(&&network.name))
                 {
-                    return Err(Refusal(format!(
+                    return Err(Refusal::conflict(format!(
                         "the network of NIC {index} changed after this job was submitted: submit it again"
                     )));
                 }
@@ -105,7 +105,7 @@ impl<'a> Draft<'a> {
     /// Applies settings to a NIC. A refusal names the NIC if there are several.
     pub(super) fn set_nic(&mut self, index: usize, settings: &NicSettings) -> Result<(), Refusal> {
         self.instance.nics[index] = self.changed_nic(index, settings).map_err(|why| {
-            if self.instance.nics.len() > 1 { Refusal(format!("NIC {index}: {why}")) } else { why }
+            if self.instance.nics.len() > 1 { why.reworded(format!("NIC {index}: {why}")) } else { why }
         })?;
         Ok(())
     }
@@ -208,7 +208,7 @@ impl<'a> Draft<'a> {
             }
             (None, Some(ip), Some(network)) if settings.network.is_some() => {
                 let advice = "also specify --ip ADDRESS, --ip pool or --ip none (with --net: ip=...)";
-                allocation::fits(network, ip).map_err(|why| Refusal(format!("{why}; {advice}")))?;
+                allocation::fits(network, ip).map_err(|why| why.reworded(format!("{why}; {advice}")))?;
                 Ok(Some(ip))
             }
             (None, Some(_), None) if before.network.is_some() => Ok(None),
@@ -219,7 +219,7 @@ impl<'a> Draft<'a> {
     fn explicit_mac(&self, mac: Mac) -> Result<Mac, Refusal> {
         match self.cluster.instances.with_mac(mac) {
             Some(other) if other.uuid != self.instance.uuid => {
-                Err(Refusal(format!("instance {} already has the MAC address {mac}", other.name)))
+                Err(Refusal::in_use(format!("instance {} already has the MAC address {mac}", other.name)))
             }
             Some(_) | None => Ok(mac),
         }

@@ -88,7 +88,10 @@ impl Operation for InstanceReboot {
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         start::refuse_offline(instance)?;
         if !instance.up && !given.cluster.ganeti_compat {
-            return Err(Refusal(format!("instance {} is down: start it instead", self.instance)));
+            return Err(Refusal::wrong_state(format!(
+                "instance {} is down: start it instead",
+                self.instance
+            )));
         }
         if !instance.up || self.kind == RebootKind::Full {
             guest::check(given.cluster, instance)?;

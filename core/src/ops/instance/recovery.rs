@@ -35,17 +35,19 @@ pub(super) fn check(
 ) -> Result<Condition, Refusal> {
     let (cluster, primary) = (given.cluster, &instance.primary);
     if op.fenced || op.ignore_consistency {
-        return Err(Refusal("an automatic recovery takes neither fenced nor ignore_consistency".to_owned()));
+        return Err(Refusal::invalid(
+            "an automatic recovery takes neither fenced nor ignore_consistency".to_owned(),
+        ));
     }
     if !instance.up || op.recover_generation != Some(instance.generation) || !cluster.wants_recovery(instance)
     {
-        return Err(Refusal(
+        return Err(Refusal::conflict(
             "the automatic recovery is no longer wanted: the instance has changed".to_owned(),
         ));
     }
     let since_ms = lookup::lost_since_ms(cluster, primary)?;
-    recovery::check_proof(cluster, instance).map_err(Refusal)?;
-    recovery::check_rate(instance, given.context.now_ms).map_err(Refusal)?;
+    recovery::check_proof(cluster, instance).map_err(Refusal::wrong_state)?;
+    recovery::check_rate(instance, given.context.now_ms).map_err(Refusal::wrong_state)?;
     // A failed move may have left a guest on its target. The plan stops it there if that node is online.
     let targets = given
         .undone
@@ -55,7 +57,10 @@ pub(super) fn check(
     if let Some(node) =
         hosts.filter_map(|name| cluster.nodes.get(name)).find(|it| it.offline && !it.is_fenced())
     {
-        return Err(Refusal(format!("its guest may still run on {}, which is not fenced", node.name)));
+        return Err(Refusal::wrong_state(format!(
+            "its guest may still run on {}, which is not fenced",
+            node.name
+        )));
     }
     Ok(Condition::StillLost { node: primary.clone(), since_ms })
 }

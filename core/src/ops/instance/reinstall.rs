@@ -109,17 +109,17 @@ impl Operation for InstanceReinstall {
         let instance = &self.as_checked(instance);
         plan_parts::refuse_up(instance)?;
         if instance.disks.is_empty() {
-            return Err(Refusal(format!("instance {} has no disks to install on", self.instance)));
+            return Err(Refusal::invalid(format!("instance {} has no disks to install on", self.instance)));
         }
         if instance.disks[0].is_adopted() {
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "disk 0 of {} is an adopted volume, on which Muster never installs",
                 self.instance
             )));
         }
         let os = self.os.clone().unwrap_or_else(|| instance.os.clone());
         if os.is_none() {
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "instance {} has no OS definition: specify one other than none",
                 self.instance
             )));

@@ -58,7 +58,8 @@ impl Operation for InstanceRename {
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         plan_parts::refuse_up(instance)?;
         if given.cluster.instances.contains_key(&self.new_name) {
-            return Err(Refusal(format!("instance {} already exists", self.new_name)));
+            return Err(Refusal::already_exists(format!("instance {} already exists", self.new_name))
+                .about("instance", &self.new_name));
         }
         Ok(Instance { name: self.new_name.clone(), ..instance.clone() })
     }

@@ -77,7 +77,7 @@ impl Operation for InstanceShutdown {
         plan_parts::check_shutdown_timeout(self.timeout_s)?;
         let instance = lookup::instance(given.cluster, &self.instance)?.clone();
         if instance.offline && !self.force {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "instance {} is marked offline: use --force to shut it down anyway",
                 self.instance
             )));

@@ -64,7 +64,7 @@ impl InstanceStart {
                 OnFailure::Restart | OnFailure::Recover => return Ok(()),
             },
         };
-        Err(Refusal(format!("the automatic restart is no longer wanted: {why}")))
+        Err(Refusal::conflict(format!("the automatic restart is no longer wanted: {why}")))
     }
 }
 
@@ -72,7 +72,7 @@ impl InstanceStart {
 pub(super) fn refuse_offline(instance: &Instance) -> Result<(), Refusal> {
     if instance.offline {
         let name = &instance.name;
-        return Err(Refusal(format!(
+        return Err(Refusal::wrong_state(format!(
             "instance {name} is marked offline: run gnt-instance modify --online {name} first"
         )));
     }
@@ -147,7 +147,7 @@ impl Operation for InstanceStart {
         let warnings = guest::change_params(given.cluster, &mut effective, &self.hv, &self.be)?;
         let once = StartParams { hv: layer(&self.hv)?, be: layer(&self.be)? };
         if instance.up && once != StartParams::default() {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "instance {} is up, and parameters for one start need a new guest: shut it down first",
                 self.instance
             )));

@@ -198,7 +198,7 @@ impl Operation for JobRepair {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<(Vec<Call>, Vec<Call>), Refusal> {
-        let nothing = || Refusal(format!("job {} has nothing to repair", self.job));
+        let nothing = || Refusal::wrong_state(format!("job {} has nothing to repair", self.job));
         let repair =
             given.context.repair.as_ref().filter(|repair| repair.gave_up || !repair.calls.is_empty());
         let repair = repair.ok_or_else(nothing)?;

@@ -43,13 +43,13 @@ pub(crate) fn check_node(cluster: &Cluster, instance: &Instance, node: &NodeName
     let name = &instance.name;
     lookup::node_for_instances(cluster, node)?;
     if *node == instance.primary {
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "node {node} is the primary of {name}: a replica must be on another node"
         )));
     }
     allocation::node_for(cluster, instance, node)?;
     match plan_parts::secondary(instance) {
-        Some(other) if other != *node => Err(Refusal(format!(
+        Some(other) if other != *node => Err(Refusal::invalid(format!(
             "{name} already has the secondary node {other}, and an instance can have only one"
         ))),
         Some(_) | None => Ok(()),
@@ -106,13 +106,13 @@ impl Operation for MirrorAdd {
         let label = disk.label(index);
         if !disk.is_local() {
             let template = before.template_of(disk).as_str();
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "disk {label} of {} is on shared storage (template {template}), so it needs no replicas",
                 self.instance
             )));
         }
         if disk.mirrors.len() >= plan_parts::COPIES_MAX {
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "disk {label} of {} already has the maximum of {} replicas: remove one first",
                 self.instance,
                 disk.mirrors.len()

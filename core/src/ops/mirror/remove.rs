@@ -78,7 +78,7 @@ impl Operation for MirrorRemove {
             } else {
                 format!("it has {}", known.join(", "))
             };
-            return Err(Refusal(format!(
+            return Err(Refusal::not_found(format!(
                 "disk {label} of {} has no replica with ID {}: {known}",
                 self.instance, self.disk_id
             )));

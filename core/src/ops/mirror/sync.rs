@@ -53,17 +53,17 @@ impl Operation for MirrorsSync {
         let (name, hypervisor) = (&instance.name, given.cluster.hypervisor.as_str());
         if !instance.template.has_copies() {
             let template = instance.template.as_str();
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "the disks of {name} are not mirrored (template {template}), so it has no replicas"
             )));
         }
         if !given.cluster.copies_follow(instance) {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "the hypervisor {hypervisor} writes nothing to the disks of {name}, so its replicas need no sync"
             )));
         }
         if !instance.up {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "{name} is shut down; its replicas are synchronized when it starts"
             )));
         }

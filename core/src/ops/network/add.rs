@@ -40,16 +40,16 @@ pub struct NetworkAdd {
 
 /// Refuses a network that is invalid by itself, or has addresses that another one has.
 pub(crate) fn check_addresses(cluster: &Cluster, network: &Network) -> Result<(), Refusal> {
-    network.check().and_then(|()| network.check_overlap(cluster.networks.values())).map_err(Refusal)
+    network.check().and_then(|()| network.check_overlap(cluster.networks.values())).map_err(Refusal::invalid)
 }
 
 /// Refuses a router whose address an instance has. (A node may be the router.)
 pub(crate) fn check_gateways(cluster: &Cluster, network: &Network) -> Result<(), Refusal> {
     let gateways = [network.gateway.map(IpAddr::from), network.gateway6.map(IpAddr::from)];
     match gateways.into_iter().flatten().find_map(|ip| Some((ip, cluster.instances.with_ip(ip)?))) {
-        Some((ip, Instance { name, .. })) => {
-            Err(Refusal(format!("instance {name} already has the address {ip}, so it cannot be the gateway")))
-        }
+        Some((ip, Instance { name, .. })) => Err(Refusal::in_use(format!(
+            "instance {name} already has the address {ip}, so it cannot be the gateway"
+        ))),
         None => Ok(()),
     }
 }
@@ -91,7 +91,7 @@ impl Operation for NetworkAdd {
             reserved: self.reserved.iter().copied().collect(),
             groups: Default::default(),
             dns: self.dns.clone(),
-            tags: tags.map_err(|why| Refusal(format!("network {}: {why}", self.name)))?,
+            tags: tags.map_err(|why| Refusal::invalid(format!("network {}: {why}", self.name)))?,
         };
         check_addresses(given.cluster, &network)?;
         check_gateways(given.cluster, &network)?;

@@ -8,19 +8,21 @@ use crate::{
     model::{Cluster, Instance},
     names::{InstanceName, NetworkName, NodeName},
     networks::Network,
-    ops::{IpChange, Refusal, addresses, lookup},
+    ops::{IpChange, Refusal, addresses},
 };
 
 /// A network by its name, or a refusal with the nearest known name.
 pub(crate) fn network<'a>(cluster: &'a Cluster, name: &NetworkName) -> Result<&'a Network, Refusal> {
     let known = || cluster.networks.values().map(|network| network.name.as_str());
-    cluster.network_named(name).ok_or_else(|| lookup::unknown("network", name.as_str(), known()))
+    cluster.network_named(name).ok_or_else(|| Refusal::unknown("network", name.as_str(), known()))
 }
 
 /// Refuses a name that a network has.
 pub(crate) fn name_free(cluster: &Cluster, name: &NetworkName) -> Result<(), Refusal> {
     match cluster.network_named(name) {
-        Some(_) => Err(Refusal(format!("network {name} already exists"))),
+        Some(_) => {
+            Err(Refusal::already_exists(format!("network {name} already exists")).about("network", name))
+        }
         None => Ok(()),
     }
 }
@@ -48,11 +50,12 @@ pub(crate) fn reaches(cluster: &Cluster, network: &Network, node: &NodeName) -> 
         return Ok(());
     }
     let group = group.map(|group| group.name.to_string()).unwrap_or_default();
-    Err(Refusal(format!(
+    Err(Refusal::wrong_state(format!(
         "network {} is not connected to group {group}, which contains node {node}; \
          to connect it: gnt-network connect {} {group}",
         network.name, network.name
-    )))
+    ))
+    .about("network", &network.name))
 }
 
 /// Refuses a node that one of the instance's networks does not reach.
@@ -68,12 +71,15 @@ pub(crate) fn from_pool(
     taken: impl Fn(IpAddr) -> bool,
 ) -> Result<IpAddr, Refusal> {
     let Some(network) = network else {
-        return Err(Refusal(
+        return Err(Refusal::invalid(
             "an address from the pool requires a network: specify one (--network)".to_owned(),
         ));
     };
     let free = cluster.free_addresses(network).map(IpAddr::from).find(|ip| !taken(*ip));
-    free.ok_or_else(|| Refusal(format!("network {} ({}) has no free address", network.name, network.subnet)))
+    free.ok_or_else(|| {
+        Refusal::no_capacity(format!("network {} ({}) has no free address", network.name, network.subnet))
+            .about("network", &network.name)
+    })
 }
 
 /// Checks that the instance `own` may have an address in a network, or outside all of them.
@@ -89,7 +95,7 @@ pub(crate) fn check_address(
     }
     addresses::instance_address_free(cluster, ip, own)?;
     match cluster.networks.values().find(|network| network.contains(ip)) {
-        Some(Network { name, .. }) => Err(Refusal(format!(
+        Some(Network { name, .. }) => Err(Refusal::invalid(format!(
             "the address {ip} belongs to network {name}: specify the network with the address (--network {name})"
         ))),
         None => Ok(()),
@@ -104,10 +110,13 @@ pub(crate) fn fits(network: &Network, ip: IpAddr) -> Result<(), Refusal> {
             (IpAddr::V6(_), Some(range)) => range.to_string(),
             (IpAddr::V6(_), None) => "it has no IPv6 subnet".to_owned(),
         };
-        return Err(Refusal(format!("the address {ip} is not in network {} ({range})", network.name)));
+        return Err(Refusal::invalid(format!(
+            "the address {ip} is not in network {} ({range})",
+            network.name
+        )));
     }
     match network.withheld(ip) {
-        Some(why) => Err(Refusal(format!(
+        Some(why) => Err(Refusal::invalid(format!(
             "an instance cannot use the address {ip} of network {}: it is {why}",
             network.name
         ))),
@@ -131,6 +140,6 @@ pub(crate) fn free_mac(
     });
     let free = all.filter(|mac| mac.0 != [0; 6]).find(|mac| !taken(*mac));
     free.ok_or_else(|| {
-        Refusal(format!("all MAC addresses with the prefix {a:02x}:{b:02x}:{c:02x} are in use"))
+        Refusal::no_capacity(format!("all MAC addresses with the prefix {a:02x}:{b:02x}:{c:02x} are in use"))
     })
 }

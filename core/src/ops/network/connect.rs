@@ -96,12 +96,12 @@ impl Operation for NetworkConnect {
         let network = allocation::network(given.cluster, &self.network)?;
         let group = lookup::group(given.cluster, &self.group)?;
         if network.groups.contains_key(&group.uuid) {
-            return Err(Refusal(format!(
+            return Err(Refusal::already_exists(format!(
                 "network {} is already connected to group {}",
                 self.network, self.group
             )));
         }
-        let connection = self.connection().map_err(|why| Refusal(why.0))?;
+        let connection = self.connection().map_err(|why| Refusal::invalid(why.0))?;
         Ok(Checked { network: network.clone(), group: group.clone(), connection })
     }
 

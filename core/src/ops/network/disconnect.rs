@@ -62,7 +62,7 @@ impl Operation for NetworkDisconnect {
         let network = allocation::network(cluster, &self.network)?;
         let group = lookup::group(cluster, &self.group)?;
         let connection = network.groups.get(&group.uuid).ok_or_else(|| {
-            Refusal(format!("network {} is not connected to group {}", self.network, self.group))
+            Refusal::wrong_state(format!("network {} is not connected to group {}", self.network, self.group))
         })?;
         let on_group = |name: &NodeName| cluster.nodes.get(name).is_some_and(|node| node.group == group.uuid);
         let users = cluster.instances_in(network.uuid).filter(|instance| {
@@ -71,7 +71,7 @@ impl Operation for NetworkDisconnect {
         });
         let users: Vec<&str> = users.map(|instance| instance.name.as_str()).collect();
         if !users.is_empty() {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "network {} is used by instances on nodes of group {}: {}",
                 self.network,
                 self.group,

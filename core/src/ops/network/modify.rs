@@ -59,10 +59,12 @@ impl NetworkModify {
     fn check_reserved(&self, before: &Network) -> Result<(), Refusal> {
         let name = &before.name;
         if let Some(ip) = self.reserve.iter().find(|ip| before.reserved.contains(ip)) {
-            return Err(Refusal(format!("the address {ip} is already reserved in network {name}")));
+            return Err(Refusal::already_exists(format!(
+                "the address {ip} is already reserved in network {name}"
+            )));
         }
         if let Some(ip) = self.release.iter().find(|ip| !before.reserved.contains(ip)) {
-            return Err(Refusal(format!("the address {ip} is not reserved in network {name}")));
+            return Err(Refusal::wrong_state(format!("the address {ip} is not reserved in network {name}")));
         }
         Ok(())
     }
@@ -74,7 +76,7 @@ fn check_instances(cluster: &Cluster, after: &Network) -> Result<(), Refusal> {
         let mut ips =
             instance.nics.iter().filter(|nic| nic.network == Some(after.uuid)).filter_map(|nic| nic.ip);
         if let Some((ip, why)) = ips.find_map(|ip| Some((ip, allocation::fits(after, ip).err()?))) {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "instance {} has the address {ip}, and after this change {why}",
                 instance.name
             )));
@@ -111,7 +113,7 @@ impl Operation for NetworkModify {
         let before = allocation::network(given.cluster, &self.name)?.clone();
         if self.is_nothing() {
             let words = "specify a gateway, an IPv6 subnet, a MAC prefix, name servers or reserved addresses";
-            return Err(Refusal(format!("nothing to change: {words}")));
+            return Err(Refusal::invalid(format!("nothing to change: {words}")));
         }
         self.check_reserved(&before)?;
         let mut after = Network {

@@ -40,13 +40,15 @@ impl PendingAddresses {
 
     pub(crate) fn check_ip(&self, ip: IpAddr) -> Result<(), Refusal> {
         self.ips.get(&ip).map_or(Ok(()), |job| {
-            Err(Refusal(format!("job {job} is assigning the address {ip} to another instance")))
+            Err(Refusal::conflict(format!("job {job} is assigning the address {ip} to another instance")))
         })
     }
 
     pub(crate) fn check_mac(&self, mac: Mac) -> Result<(), Refusal> {
         self.macs.get(&mac).map_or(Ok(()), |job| {
-            Err(Refusal(format!("job {job} is assigning the MAC address {mac} to another instance")))
+            Err(Refusal::conflict(format!(
+                "job {job} is assigning the MAC address {mac} to another instance"
+            )))
         })
     }
 
@@ -54,6 +56,6 @@ impl PendingAddresses {
     pub(crate) fn check(&self, instance: &Instance) -> Result<(), Refusal> {
         let mut nics = instance.nics.iter();
         nics.try_for_each(|nic| self.check_mac(nic.mac).and(nic.ip.map_or(Ok(()), |ip| self.check_ip(ip))))
-            .map_err(|why| Refusal(format!("{why}: choose a different one")))
+            .map_err(|why| why.reworded(format!("{why}: choose a different one")))
     }
 }

@@ -48,7 +48,11 @@ impl Operation for NetworkRemove {
         let users: Vec<&str> =
             given.cluster.instances_in(network.uuid).map(|instance| instance.name.as_str()).collect();
         if !users.is_empty() {
-            return Err(Refusal(format!("network {} is used by instances: {}", self.name, users.join(", "))));
+            return Err(Refusal::in_use(format!(
+                "network {} is used by instances: {}",
+                self.name,
+                users.join(", ")
+            )));
         }
         let mut groups: Vec<&str> = given
             .cluster
@@ -59,7 +63,7 @@ impl Operation for NetworkRemove {
             .collect();
         groups.sort_unstable();
         if !groups.is_empty() {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "network {} is connected to groups: {}; disconnect it first",
                 self.name,
                 groups.join(", ")

@@ -50,7 +50,7 @@ impl Operation for NetworkRename {
     fn check(&self, given: CheckInput<'_>) -> Result<Network, Refusal> {
         let network = allocation::network(given.cluster, &self.name)?;
         if self.name == self.new_name {
-            return Err(Refusal(format!("network {} already has this name", self.name)));
+            return Err(Refusal::invalid(format!("network {} already has this name", self.name)));
         }
         allocation::name_free(given.cluster, &self.new_name)?;
         Ok(network.clone())

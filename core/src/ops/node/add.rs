@@ -37,15 +37,16 @@ impl NodeAdd {
     fn check_known(&self, given: CheckInput<'_>) -> Result<uuid::Uuid, Refusal> {
         let known = given.cluster.nodes.get(&self.name);
         match (known, self.readd) {
-            (Some(_), false) => Err(Refusal(format!(
+            (Some(_), false) => Err(Refusal::already_exists(format!(
                 "node {} is already in the cluster (--readd gives it a new certificate)",
                 self.name
             ))),
-            (None, true) => {
-                Err(Refusal(format!("node {} is not in the cluster: add it without --readd", self.name)))
-            }
+            (None, true) => Err(Refusal::not_found(format!(
+                "node {} is not in the cluster: add it without --readd",
+                self.name
+            ))),
             (Some(node), true) if node.name == given.cluster.master || node.name == *given.local => {
-                Err(Refusal(format!("node {} is the master and cannot be re-added", self.name)))
+                Err(Refusal::wrong_state(format!("node {} is the master and cannot be re-added", self.name)))
             }
             (Some(node), true) => Ok(node.uuid),
             (None, false) => Ok(plan_parts::fresh_uuid(given, plan_parts::OBJECT)),
@@ -56,7 +57,7 @@ impl NodeAdd {
     fn check_group(&self, cluster: &Cluster) -> Result<uuid::Uuid, Refusal> {
         let (name, known) = (&self.name, cluster.nodes.get(&self.name));
         match (known, &self.group) {
-            (Some(_), Some(group)) => Err(Refusal(format!(
+            (Some(_), Some(group)) => Err(Refusal::invalid(format!(
                 "node {name} keeps its group when it is re-added: gnt-group assign-nodes {group} {name} moves it"
             ))),
             (Some(node), None) => Ok(node.group),
@@ -67,7 +68,7 @@ impl NodeAdd {
                     let mut names: Vec<&str> = several.iter().map(|group| group.name.as_str()).collect();
                     names.sort_unstable();
                     let words = "there are several groups: choose the node's group with --node-group";
-                    Err(Refusal(format!("{words} ({})", names.join(", "))))
+                    Err(Refusal::invalid(format!("{words} ({})", names.join(", "))))
                 }
             },
         }
@@ -130,12 +131,15 @@ impl Operation for NodeAdd {
     fn check(&self, given: CheckInput<'_>) -> Result<Node, Refusal> {
         let uuid = self.check_known(given)?;
         let pending = given.context.pending.as_ref().ok_or_else(|| {
-            Refusal(format!("no host is pending under the name {}: run `muster-noded join` there", self.name))
+            Refusal::not_found(format!(
+                "no host is pending under the name {}: run `muster-noded join` there",
+                self.name
+            ))
         })?;
         let primary_ip = self.primary_ip.unwrap_or(pending.ip);
         let known = given.cluster.nodes.get(&self.name);
         if pending.hooks_only && has_guest_data(given.cluster, &self.name) {
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "node {} has instances or exports, but the pending host runs hooks only: join it with muster-noded",
                 self.name
             )));

@@ -101,13 +101,13 @@ impl Operation for NodeEvacuate {
         lookup::node(cluster, &self.name)?;
         if let Some(node) = &self.new_secondary {
             if self.which == EvacuationScope::Primaries {
-                return Err(Refusal(
+                return Err(Refusal::invalid(
                     "primary instances move to their secondary nodes: a new secondary cannot be specified"
                         .to_owned(),
                 ));
             }
             if *node == self.name {
-                return Err(Refusal(format!("node {node} is the node being evacuated")));
+                return Err(Refusal::invalid(format!("node {node} is the node being evacuated")));
             }
             lookup::node_for_instances(cluster, node)?;
         }

@@ -56,7 +56,8 @@ impl Operation for NodeFence {
     fn check(&self, given: CheckInput<'_>) -> Result<Self::Checked, Refusal> {
         let since_ms = lookup::lost_since_ms(given.cluster, &self.name)?;
         let command = given.cluster.fence_command.clone();
-        let command = command.ok_or_else(|| Refusal("the cluster has no fence command".to_owned()))?;
+        let command =
+            command.ok_or_else(|| Refusal::wrong_state("the cluster has no fence command".to_owned()))?;
         let address = given.cluster.nodes[&self.name].primary_ip;
         Ok((MasterCall::Fence { node: self.name.clone(), address, command }, since_ms))
     }

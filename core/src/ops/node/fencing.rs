@@ -41,7 +41,7 @@ pub(crate) fn check_old_primary(
     match &cluster.fence_command {
         Some(command) => Ok(OldPrimary::Fence { address: node.primary_ip, command: command.clone() }),
         None if instance.is_fenced_by_storage() => Ok(OldPrimary::Gone),
-        None => Err(Refusal(format!(
+        None => Err(Refusal::node_unavailable(format!(
             "node {} is marked offline, and its guests may still be running: set a fence command (gnt-cluster modify \
              --fence-command), or make sure that the node is powered off and pass --fenced",
             instance.primary
@@ -98,7 +98,10 @@ pub(crate) fn storage_fence(
             .is_ok_and(|node| pools().all(|pool| pool.is_reached_by(node.group)))
     };
     let node = std::iter::once(preferred).chain(cluster.nodes.keys()).find(is_able).ok_or_else(|| {
-        Refusal(format!("no online node reaches the storage of {} to blocklist its old guest", instance.name))
+        Refusal::node_unavailable(format!(
+            "no online node reaches the storage of {} to blocklist its old guest",
+            instance.name
+        ))
     })?;
     Ok(Some(volumes::call(node, VolumeCall::Fence { node: instance.primary.clone(), volumes })))
 }

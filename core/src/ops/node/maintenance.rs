@@ -44,7 +44,7 @@ pub(in crate::ops) fn handover(
         .chain(given.cluster.nodes.keys())
         .filter(answers)
         .map(|name| MasterFailover { new_master: name.clone() });
-    jobs.find(|op| op.check(given).is_ok()).map(Some).ok_or_else(|| Refusal(format!(
+    jobs.find(|op| op.check(given).is_ok()).map(Some).ok_or_else(|| Refusal::wrong_state(format!(
 "node {node} is the master, and no other master candidate can take over (it must be reachable and not drained)"
 )))
 }
@@ -95,7 +95,7 @@ impl Operation for NodeMaintenance {
         let set = |mode| Edit::NodeModeSet { node: self.name.clone(), mode };
         if !self.on {
             if node.mode() != Some(NodeMode::Maintenance) {
-                return Err(Refusal(format!("node {} is not in maintenance", self.name)));
+                return Err(Refusal::wrong_state(format!("node {} is not in maintenance", self.name)));
             }
             return Ok(Plan::new().edit(set(None)));
         }

@@ -38,14 +38,18 @@ fn check_marks(op: &NodeModify, given: CheckInput<'_>, node: &Node) -> Result<(b
     let name = &node.name;
     let is_master = *name == given.cluster.master || name == given.local;
     if is_master && (op.offline == Some(true) || op.drained == Some(true)) {
-        return Err(Refusal(format!("node {name} is the master and cannot be offline or drained")));
+        return Err(Refusal::wrong_state(format!(
+            "node {name} is the master and cannot be offline or drained"
+        )));
     }
     if node.mode() == Some(NodeMode::Maintenance) && op.drained == Some(false) {
-        return Err(Refusal(format!("node {name} is in maintenance: run gnt-node maintenance off {name}")));
+        return Err(Refusal::wrong_state(format!(
+            "node {name} is in maintenance: run gnt-node maintenance off {name}"
+        )));
     }
     let offline = op.offline.unwrap_or(node.offline);
     if offline && op.drained == Some(true) {
-        return Err(Refusal(format!(
+        return Err(Refusal::invalid(format!(
             "node {name} cannot be both offline and drained: marking it offline is sufficient"
         )));
     }
@@ -61,10 +65,12 @@ fn check_candidate(before: &Node, after: &Node) -> Result<(), Refusal> {
         return Ok(());
     }
     if !before.master_candidate {
-        return Err(Refusal(format!("node {name} is marked offline and cannot become a master candidate")));
+        return Err(Refusal::node_unavailable(format!(
+            "node {name} is marked offline and cannot become a master candidate"
+        )));
     }
     if before.primary_ip != after.primary_ip {
-        return Err(Refusal(format!(
+        return Err(Refusal::node_unavailable(format!(
             "node {name} is a master candidate and marked offline: change its address when it is online again, in the same \
              command: gnt-node modify --offline no --address {} {name}",
             after.primary_ip
@@ -120,12 +126,12 @@ impl Operation for NodeModify {
         let NodeModify { name: _, offline, drained, master_candidate, primary_ip, secondary_ip } = self;
         let marks = [offline, drained, master_candidate];
         if marks.iter().all(|mark| mark.is_none()) && primary_ip.is_none() && secondary_ip.is_none() {
-            return Err(Refusal(
+            return Err(Refusal::invalid(
                 "nothing to change: specify offline, drained, master candidate or an address".to_owned(),
             ));
         }
         if self.name == given.cluster.master && *master_candidate == Some(false) {
-            return Err(Refusal(format!(
+            return Err(Refusal::wrong_state(format!(
                 "node {} is the master and must remain a master candidate",
                 self.name
             )));

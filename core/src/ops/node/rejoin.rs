@@ -53,7 +53,7 @@ impl Operation for NodeRejoin {
             return lookup::lost_since_ms(given.cluster, &self.name).map(|_| Some(NodeMode::Probation));
         }
         if lookup::node(given.cluster, &self.name)?.mode() != Some(NodeMode::Probation) {
-            return Err(Refusal(format!("node {} is not on probation", self.name)));
+            return Err(Refusal::wrong_state(format!("node {} is not on probation", self.name)));
         }
         Ok(None)
     }

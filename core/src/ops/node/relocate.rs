@@ -88,14 +88,14 @@ impl<'a> Relocation<'a> {
             Reach::Secondary => None,
             Reach::AnyNode => Some(self.choose(instance, None, is_live)?),
             Reach::Primary if is_away => {
-                return Err(Refusal(format!(
+                return Err(Refusal::wrong_state(format!(
                     "disks are not mirrored (template {template}): run gnt-instance shutdown, then \
                      gnt-instance recreate-disks -n NODE to create new, empty disks on another node"
                 )));
             }
             Reach::Primary if self.options.copy_disks => Some(self.choose(instance, None, is_live)?),
             Reach::Primary => {
-                return Err(Refusal(format!(
+                return Err(Refusal::wrong_state(format!(
                     "disks are not mirrored (template {template}): use gnt-instance move -n NODE, or --copy-disks"
                 )));
             }
@@ -130,7 +130,7 @@ impl<'a> Relocation<'a> {
             .unwrap_or_else(|| instance.primary.clone());
         let node = match named {
             Some(node) if *node == primary => {
-                return Err(Refusal(format!(
+                return Err(Refusal::invalid(format!(
                     "node {node} is or will be the primary node: the replicas must be on another node"
                 )));
             }
@@ -187,7 +187,7 @@ impl<'a> Relocation<'a> {
                 Some(_) => ("the replicas", "; to remove them instead: gnt-instance remove-mirror"),
                 None => ("the instance", ""),
             };
-            return Err(Refusal(format!(
+            return Err(Refusal::no_capacity(format!(
                 "no other node in the group of {own} can take {what} (it must be online and not drained){hint}"
             )));
         }
@@ -201,7 +201,7 @@ impl<'a> Relocation<'a> {
         }];
         let guest = Guest::of(cluster, instance).ignoring_cpu(self.options.ignore_cpu_mismatch);
         let request = Request { guest, is_live, candidates, excluded: BTreeMap::new() };
-        let nodes = self.model.choose(&request, 1).map_err(Refusal)?.nodes;
+        let nodes = self.model.choose(&request, 1).map_err(Refusal::no_capacity)?.nodes;
         Ok(NodeName::parse(&nodes.secondary.unwrap_or(nodes.primary))
             .expect("the model has the cluster's nodes"))
     }
@@ -209,13 +209,13 @@ impl<'a> Relocation<'a> {
     /// Checks that the nodes have room, and counts the instance there from now on.
     fn book(&mut self, instance: &Instance, nodes: &Nodes, is_live: bool) -> Result<(), Refusal> {
         let guest = Guest::of(self.given.cluster, instance);
-        self.model.check(&guest, nodes, is_live, self.tolerated(instance)).map_err(Refusal)?;
+        self.model.check(&guest, nodes, is_live, self.tolerated(instance)).map_err(Refusal::no_capacity)?;
         self.model.put(guest, nodes);
         Ok(())
     }
 
     fn refuse(&mut self, instance: &Instance, why: Refusal) {
-        self.refused.entry(why.0).or_default().push(instance.name.clone());
+        self.refused.entry(why.message).or_default().push(instance.name.clone());
     }
 
     /// Returns one line for each cause of refusal: `web1, web2: CAUSE`.
@@ -249,7 +249,7 @@ impl<'a> Relocation<'a> {
     fn finish(self, may_stay: bool, hint: &str) -> Result<RelocationRequest, Refusal> {
         let (node, causes) = (self.node, self.causes());
         if !self.refused.is_empty() && !may_stay {
-            return Err(Refusal(match &causes[..] {
+            return Err(Refusal::other(match &causes[..] {
                 [cause] => format!("not all instances can leave {node}: {cause}{hint}"),
                 several => format!("not all instances can leave {node}{hint}:\n  {}", several.join("\n  ")),
             }));

@@ -87,25 +87,27 @@ impl Operation for NodeRemove {
         let node = lookup::node(given.cluster, &self.name)?;
         let name = &node.name;
         if *name == given.cluster.master || name == given.local {
-            return Err(Refusal(format!("node {name} is the master: make another node the master first")));
+            return Err(Refusal::wrong_state(format!(
+                "node {name} is the master: make another node the master first"
+            )));
         }
         let primaries = names(given.cluster.primaries_on(name));
         if !primaries.is_empty() {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "node {name} is the primary of instances: {primaries}; move them first (gnt-node evacuate {name}) \
                  or remove them"
             )));
         }
         let secondaries = names(given.cluster.secondaries_on(name));
         if !secondaries.is_empty() {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "node {name} is the secondary of instances: {secondaries}; move their replicas first: \
                  gnt-node evacuate -s {name}"
             )));
         }
         snapshot::common::refuse_on(given.cluster, name)?;
         if let Some((schedule, _)) = given.cluster.backup_schedules.iter().find(|(_, it)| it.node == *name) {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "backup schedule {schedule} uses node {name}: gnt-backup schedule modify -n NODE {schedule}"
             )));
         }

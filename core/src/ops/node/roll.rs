@@ -104,8 +104,9 @@ impl Operation for NodeRoll {
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         let roll =
             given.cluster.roll.as_deref().filter(|it| it.chain == self.chain && it.current == self.name);
-        let mut roll =
-            roll.cloned().ok_or_else(|| Refusal("its roll has been aborted or resumed".to_owned()))?;
+        let mut roll = roll
+            .cloned()
+            .ok_or_else(|| Refusal::conflict("its roll has been aborted or resumed".to_owned()))?;
         let node = lookup::node_online(given.cluster, &self.name)?;
         let (plan, stage) = match roll.stage {
             RollStage::Prepare => (self.wait(Plan::new(), &roll), RollStage::Service),

@@ -30,17 +30,18 @@ impl OsAdd {
     /// Checks that a new image can have this name. The master also calls it before it accepts an upload.
     pub fn check_name(cluster: &Cluster, name: &OsName) -> Result<(), Refusal> {
         if name.is_none() || name.variant().is_some() {
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "{name} cannot name an image: none is reserved, and + starts a variant"
             )));
         }
         if cluster.images.contains_key(name) {
-            return Err(Refusal(format!(
+            return Err(Refusal::already_exists(format!(
                 "image {name} already exists: remove it first with gnt-os remove {name}"
-            )));
+            ))
+            .about("image", name));
         }
         if cluster.images.len() >= IMAGES_MAX {
-            return Err(Refusal(format!("a cluster can have at most {IMAGES_MAX} images")));
+            return Err(Refusal::no_capacity(format!("a cluster can have at most {IMAGES_MAX} images")));
         }
         Ok(())
     }

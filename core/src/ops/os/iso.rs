@@ -35,7 +35,7 @@ pub(super) fn refuse_in_use(cluster: &Cluster, image: &OsImage) -> Result<(), Re
         Some(format!("-H {drive}=default{}", if boots { ",boot_order=default" } else { "" }))
     };
     let refuse = |user: &str, command: String| {
-        Err(Refusal(format!("it is the CD-ROM of {user}: first run {command}")))
+        Err(Refusal::in_use(format!("it is the CD-ROM of {user}: first run {command}")))
     };
     if let Some(change) = removal(&cluster.defaults.hv) {
         return refuse("all instances", format!("gnt-cluster modify {change}"));

@@ -56,7 +56,7 @@ impl OsModify {
 fn check_size(defaults: &Defaults) -> Result<(), Refusal> {
     let advice = "remove unused ones by setting their parameters to default";
     if defaults.os.len() > OS_DEFAULTS_MAX {
-        return Err(Refusal(format!(
+        return Err(Refusal::no_capacity(format!(
             "at most {OS_DEFAULTS_MAX} OS definitions and variants can have defaults: {advice}"
         )));
     }
@@ -64,7 +64,7 @@ fn check_size(defaults: &Defaults) -> Result<(), Refusal> {
         defaults.os.values().flat_map(|os| os.hv.iter().chain(os.params.iter()).chain(os.private.iter()));
     if pairs.map(|(name, value)| name.len() + value.len()).sum::<usize>() > OS_DEFAULTS_BYTES_MAX {
         let limit = OS_DEFAULTS_BYTES_MAX / 1024;
-        return Err(Refusal(format!(
+        return Err(Refusal::no_capacity(format!(
             "the defaults of all OS definitions would exceed {limit} KiB: {advice}"
         )));
     }
@@ -109,7 +109,7 @@ impl Operation for OsModify {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Defaults, Refusal> {
         if self.hv.is_empty() && self.os_params.is_empty() && self.os_params_private.is_empty() {
-            return Err(Refusal(
+            return Err(Refusal::invalid(
                 "nothing to change: specify hypervisor parameters (-H) or OS parameters (-O)".to_owned(),
             ));
         }

@@ -13,10 +13,12 @@ pub(in crate::ops) fn change(
     let is_set = |value: Option<&str>| value.is_some_and(|value| value != RESET);
     for (name, value) in private_change.iter() {
         if value == REDACTED {
-            return Err(Refusal(format!("private OS parameter {name} needs its real value, not {REDACTED}")));
+            return Err(Refusal::invalid(format!(
+                "private OS parameter {name} needs its real value, not {REDACTED}"
+            )));
         }
         if value != RESET && is_set(public_change.get(name)) {
-            return Err(Refusal(format!("OS parameter {name} cannot be both public and private")));
+            return Err(Refusal::invalid(format!("OS parameter {name} cannot be both public and private")));
         }
     }
     *public = public.without(|name| is_set(private_change.get(name))).changed(public_change)?;

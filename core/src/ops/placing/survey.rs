@@ -148,7 +148,7 @@ impl Survey {
             return Err(refusals.swap_remove(0).1);
         }
         excluded.extend(
-            refusals.into_iter().map(|(group, refusal)| (format!("group {}", group.name), refusal.0)),
+            refusals.into_iter().map(|(group, refusal)| (format!("group {}", group.name), refusal.message)),
         );
         let Some(instance) = found else { return Err(too_few(roles, &excluded)) };
         let is_live = op.properties().moves_live && instance.up;
@@ -176,7 +176,7 @@ fn too_few(roles: OpenRoles, excluded: &BTreeMap<String, String>) -> Refusal {
         OpenRoles::Secondary => "no other node is available as the secondary node",
         OpenRoles::Both => "no group has two available nodes",
     };
-    Refusal(
+    Refusal::no_capacity(
         std::iter::once(needed.to_owned())
             .chain(crate::placement::by_reason(excluded))
             .collect::<Vec<_>>()
@@ -203,7 +203,7 @@ pub fn resolved(op: &Op, given: CheckInput<'_>) -> Result<Op, Refusal> {
     if let Some(roles) = op.open_roles(given.cluster).filter(|_| !is_proposal) {
         let survey = Survey::of(&op, roles, given, &BTreeMap::new())?;
         let mut model = Model::of(given.cluster, &given.hosts.cloned().unwrap_or_default());
-        op.fill_roles(roles, &model.choose(&survey.request, 1).map_err(Refusal)?.nodes);
+        op.fill_roles(roles, &model.choose(&survey.request, 1).map_err(Refusal::no_capacity)?.nodes);
     }
     Ok(op)
 }

@@ -50,16 +50,18 @@ impl Operation for ScheduleAdd {
 
     fn check(&self, given: CheckInput<'_>) -> Result<BackupSchedule, Refusal> {
         if given.cluster.backup_schedules.contains_key(&self.name) {
-            return Err(Refusal(format!("backup schedule {} already exists", self.name)));
+            return Err(Refusal::already_exists(format!("backup schedule {} already exists", self.name)));
         }
         if given.cluster.backup_schedules.len() >= SCHEDULES_MAX {
-            return Err(Refusal(format!("a cluster can have at most {SCHEDULES_MAX} backup schedules")));
+            return Err(Refusal::no_capacity(format!(
+                "a cluster can have at most {SCHEDULES_MAX} backup schedules"
+            )));
         }
         let node = self
             .settings
             .node
             .clone()
-            .ok_or_else(|| Refusal("specify the node that stores the backups".to_owned()))?;
+            .ok_or_else(|| Refusal::invalid("specify the node that stores the backups".to_owned()))?;
         self.settings.apply(given, &BackupSchedule::new(node, given.context.now_ms))
     }
 

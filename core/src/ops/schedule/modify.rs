@@ -52,7 +52,7 @@ impl Operation for ScheduleModify {
     fn check(&self, given: CheckInput<'_>) -> Result<BackupSchedule, Refusal> {
         let before = lookup::schedule(given.cluster, &self.name)?;
         if self.settings == ScheduleSettings::default() {
-            return Err(Refusal("nothing to change: specify a setting".to_owned()));
+            return Err(Refusal::invalid("nothing to change: specify a setting".to_owned()));
         }
         self.settings.apply(given, before)
     }

@@ -84,7 +84,7 @@ impl ScheduleSettings {
 fn check(schedule: &BackupSchedule) -> Result<(), Refusal> {
     let BackupSchedule { keep_daily, keep_weekly, parallel, window_ms, .. } = *schedule;
     let kept = usize::try_from(keep_daily.saturating_add(keep_weekly)).unwrap_or(usize::MAX);
-    Err(Refusal(if schedule.instances.is_empty() && schedule.tags.is_empty() {
+    Err(Refusal::invalid(if schedule.instances.is_empty() && schedule.tags.is_empty() {
         "it would select nothing: specify --instances or --tags".to_owned()
     } else if !(1..=GENERATIONS_MAX).contains(&kept) {
         format!(

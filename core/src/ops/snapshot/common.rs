@@ -24,14 +24,13 @@ pub(crate) fn find<'a>(
     name: Option<&SnapshotName>,
 ) -> Result<&'a Arc<Snapshot>, Refusal> {
     let (all, of) = (&instance.snapshots, &instance.name);
-    let known = names(all).ok_or_else(|| Refusal(format!("{of} has no snapshots")))?;
+    let known = names(all).ok_or_else(|| Refusal::not_found(format!("{of} has no snapshots")))?;
     match (name, &all[..]) {
         (None, [only]) => Ok(only),
-        (None, _) => Err(Refusal(format!("{of} has several snapshots: specify one of {known}"))),
-        (Some(name), _) => all
-            .iter()
-            .find(|it| it.name == *name)
-            .ok_or_else(|| Refusal(format!("{of} has no snapshot {name}; it has {known}"))),
+        (None, _) => Err(Refusal::invalid(format!("{of} has several snapshots: specify one of {known}"))),
+        (Some(name), _) => all.iter().find(|it| it.name == *name).ok_or_else(|| {
+            Refusal::not_found(format!("{of} has no snapshot {name}; it has {known}")).about("snapshot", name)
+        }),
     }
 }
 
@@ -77,7 +76,7 @@ pub(crate) fn refuse_on(cluster: &Cluster, node: &NodeName) -> Result<(), Refusa
     if held.is_empty() {
         return Ok(());
     }
-    Err(Refusal(format!(
+    Err(Refusal::in_use(format!(
         "node {node} holds snapshots of {}: remove them with gnt-instance snapshot remove",
         held.join(", ")
     )))

@@ -78,13 +78,14 @@ impl Operation for SnapshotCreate {
     fn check(&self, given: CheckInput<'_>) -> Result<Snapshot, Refusal> {
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         if instance.snapshots.len() >= SNAPSHOTS_MAX {
-            return Err(Refusal(format!(
+            return Err(Refusal::no_capacity(format!(
                 "an instance can have at most {SNAPSHOTS_MAX} snapshots: remove one first"
             )));
         }
         let name = self.name.clone().unwrap_or_else(|| default_name(instance, given.context.now_ms));
         if instance.snapshots.iter().any(|it| it.name == name) {
-            return Err(Refusal(format!("{} already has a snapshot {name}", instance.name)));
+            return Err(Refusal::already_exists(format!("{} already has a snapshot {name}", instance.name))
+                .about("snapshot", &name));
         }
         let disks = instance.disks.iter().enumerate().map(|(index, disk)| {
             let volume = disk.volume.sibling(

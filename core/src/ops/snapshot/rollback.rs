@@ -57,7 +57,7 @@ fn restore_disks(
     let cluster = given.cluster;
     for (index, saved) in snapshot.disks.iter().enumerate() {
         lookup::node_with_disks(cluster, cluster.node_of_snapshot(before, snapshot, saved))
-            .map_err(|why| Refusal(format!("snapshot {} is unavailable: {why}", snapshot.name)))?;
+            .map_err(|why| why.reworded(format!("snapshot {} is unavailable: {why}", snapshot.name)))?;
         let current = before.disks.iter().find(|disk| disk.id == saved.id).unwrap_or(saved);
         let fresh = |offset| {
             current.volume.sibling(
@@ -69,7 +69,9 @@ fn restore_disks(
         let mut disk = Disk { volume: fresh(0), ..saved.clone() };
         if let Some(node) = plan_parts::secondary(before).filter(|_| disk.is_local()) {
             lookup::node_with_disks(cluster, &node).map_err(|why| {
-                Refusal(format!("{why}: first move the replicas with gnt-instance replace-disks -n NODE"))
+                why.reworded(format!(
+                    "{why}: first move the replicas with gnt-instance replace-disks -n NODE"
+                ))
             })?;
             disk.mirrors.push(plan_parts::new_mirror(after, &node, fresh(1), CopyState::Consistent));
         }
@@ -140,7 +142,8 @@ impl Operation for SnapshotRollback {
         );
         warnings.extend(guest::check_policy(given.cluster, Some(before), &after, true)?);
         warnings.extend(
-            guest::check_recovery(given.cluster, Some(before), &after).unwrap_or_else(|why| Some(why.0)),
+            guest::check_recovery(given.cluster, Some(before), &after)
+                .unwrap_or_else(|why| Some(why.message)),
         );
         Ok(Checked { snapshot: Arc::clone(snapshot), after, warnings })
     }

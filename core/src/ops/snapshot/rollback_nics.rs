@@ -43,7 +43,8 @@ pub(super) fn restore(
     let (mut nics, mut warnings) = (Vec::new(), Vec::new());
     for (index, (id, saved)) in snapshot.nics.iter().enumerate() {
         let mut nic = current(cluster, saved);
-        let refuse = |why: Refusal| Refusal(format!("NIC {index} of the snapshot cannot be restored: {why}"));
+        let refuse =
+            |why: Refusal| why.reworded(format!("NIC {index} of the snapshot cannot be restored: {why}"));
         let network = nic
             .network
             .as_ref()
@@ -52,7 +53,7 @@ pub(super) fn restore(
             .map_err(refuse)?;
         if !is_held(&held, &nic) {
             if !locked.contains(&nic) {
-                return Err(Refusal(
+                return Err(Refusal::conflict(
                     "a NIC changed after this job was submitted: submit it again".to_owned(),
                 ));
             }

@@ -61,7 +61,7 @@ impl Operation for StorageAdd {
     fn check(&self, given: CheckInput<'_>) -> Result<Arc<Pools>, Refusal> {
         let mut pools = Pools::clone(&given.cluster.pools);
         if pools.get(&self.name).is_some() {
-            return Err(Refusal(format!("storage pool {} already exists", self.name)));
+            return Err(Refusal::already_exists(format!("storage pool {} already exists", self.name)));
         }
         let groups = lookup::group_uuids(given.cluster, &self.groups)?;
         pools.put(Pool { groups, ..Pool::new(self.name.clone(), self.kind, self.params.clone())? })?;

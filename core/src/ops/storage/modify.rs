@@ -37,13 +37,15 @@ impl StorageModify {
     fn changed(&self, cluster: &Cluster, before: &Pool) -> Result<Pool, Refusal> {
         let name = &self.name;
         if name.is_built_in() {
-            return Err(Refusal(format!(
+            return Err(Refusal::invalid(format!(
                 "pool {name} is built in: each node's configuration file names its directory"
             )));
         }
         let groups = match (self.groups.is_empty(), self.all_groups) {
             (true, false) => before.groups.clone(),
-            (false, true) => return Err(Refusal("specify groups or all groups, not both".to_owned())),
+            (false, true) => {
+                return Err(Refusal::invalid("specify groups or all groups, not both".to_owned()));
+            }
             (true, true) | (false, false) => lookup::group_uuids(cluster, &self.groups)?,
         };
         let after =
@@ -56,7 +58,7 @@ impl StorageModify {
         let has_volumes = cluster.instances_in_pool(name).next().is_some()
             || cluster.cleanups.values().any(|it| it.call.uses_pool(name));
         match moved.filter(|_| has_volumes) {
-            Some(def) => Err(Refusal(format!(
+            Some(def) => Err(Refusal::in_use(format!(
                 "the parameter {} cannot change while pool {name} has volumes: add another pool and move them",
                 def.name
             ))),
@@ -99,14 +101,16 @@ impl Operation for StorageModify {
         if self.changes_pool() {
             pools.put(self.changed(given.cluster, before)?)?;
         } else if self.default_for.is_empty() {
-            return Err(Refusal("nothing to change: specify parameters, groups or --default-for".to_owned()));
+            return Err(Refusal::invalid(
+                "nothing to change: specify parameters, groups or --default-for".to_owned(),
+            ));
         }
         self.default_for.iter().try_for_each(|template| pools.set_default(*template, &self.name))?;
         let after = Cluster { pools: Arc::new(pools), ..given.cluster.clone() };
         for instance in after.instances_in_pool(&self.name) {
-            after
-                .check_pools(instance)
-                .map_err(|why| Refusal(format!("instance {} would lose its disks: {why}", instance.name)))?;
+            after.check_pools(instance).map_err(|why| {
+                Refusal::in_use(format!("instance {} would lose its disks: {why}", instance.name))
+            })?;
         }
         Ok(after.pools)
     }

@@ -46,12 +46,12 @@ impl Operation for StorageRemove {
     fn check(&self, given: CheckInput<'_>) -> Result<(), Refusal> {
         let (cluster, name) = (given.cluster, &self.name);
         if cluster.pools.named(name)?.name.is_built_in() {
-            return Err(Refusal(format!("pool {name} is built in")));
+            return Err(Refusal::invalid(format!("pool {name} is built in")));
         }
         let mut users = cluster.instances_in_pool(name);
         if let Some(first) = users.next() {
             if let Some((snapshot, _)) = first.snapshot_disks().find(|(_, disk)| disk.volume.pool == *name) {
-                return Err(Refusal(format!(
+                return Err(Refusal::in_use(format!(
                     "pool {name} has snapshot {} of {}: remove it first",
                     snapshot.name, first.name
                 )));
@@ -60,14 +60,14 @@ impl Operation for StorageRemove {
                 .filter(|count| *count > 0)
                 .map(|count| format!(" and {count} more"))
                 .unwrap_or_default();
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "pool {name} has the disks of {}{more}: move them with gnt-instance modify --pool",
                 first.name
             )));
         }
         let mut pending = cluster.cleanups.values().map(|cleanup| &cleanup.call).chain(given.undone);
         if !self.abandon && pending.any(|call| call.uses_pool(name)) {
-            return Err(Refusal(format!(
+            return Err(Refusal::in_use(format!(
                 "volumes in pool {name} are still to be deleted: see gnt-cluster verify, or leave them with --abandon"
             )));
         }

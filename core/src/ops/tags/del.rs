@@ -48,14 +48,15 @@ impl Operation for TagsDel {
     fn check(&self, given: CheckInput<'_>) -> Result<Tagged, Refusal> {
         let (tagged, before) = set::object(given.cluster, &self.object)?;
         if self.tags.is_empty() {
-            return Err(Refusal("nothing to change: specify at least one tag".to_owned()));
+            return Err(Refusal::invalid("nothing to change: specify at least one tag".to_owned()));
         }
         let Some(missing) = self.tags.iter().find(|tag| !before.contains(tag)) else { return Ok(tagged) };
         let near = match nearest(missing.as_str(), before.iter().map(Tag::as_str)) {
             Some(near) => format!("; did you mean {near}?"),
             None => String::new(),
         };
-        Err(Refusal(format!("{} has no tag {missing}{near}", set::words(&self.object))))
+        Err(Refusal::not_found(format!("{} has no tag {missing}{near}", set::words(&self.object)))
+            .about("tag", missing))
     }
 
     fn plan(&self, given: CheckInput<'_>, tagged: &Tagged) -> Plan {

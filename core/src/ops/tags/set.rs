@@ -100,11 +100,13 @@ impl Operation for TagsSet {
     fn check(&self, given: CheckInput<'_>) -> Result<Tagged, Refusal> {
         let (tagged, before) = object(given.cluster, &self.object)?;
         if self.tags.is_empty() {
-            return Err(Refusal("nothing to change: specify at least one tag".to_owned()));
+            return Err(Refusal::invalid("nothing to change: specify at least one tag".to_owned()));
         }
         match before.with(&self.tags) {
             Ok(_) => Ok(tagged),
-            Err(why) => Err(Refusal(format!("{} cannot have these tags: {why}", words(&self.object)))),
+            Err(why) => {
+                Err(Refusal::invalid(format!("{} cannot have these tags: {why}", words(&self.object))))
+            }
         }
     }
 

@@ -2,8 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use muster_core::{disk_template::DiskTemplate, model::Cluster, names::NodeName, ops::Plan};
-use muster_proto::{convert::host::node_facts, v1};
+use muster_core::{
+    disk_template::DiskTemplate, model::Cluster, names::NodeName, ops::Plan, refusal::Refusal,
+};
+use muster_proto::{convert::host::node_facts, transport::unmet, v1};
 use tonic::Status;
 
 use crate::{
@@ -27,6 +29,11 @@ async fn fresh_state(
     handle.nodes.refresh_live(std::slice::from_ref(node)).await.remove(node)?.ok()
 }
 
+/// Refuses an operation because of a node that it needs.
+pub(super) fn unavailable(node: &NodeName, message: String) -> Status {
+    unmet(Refusal::node_unavailable(message).about("node", node))
+}
+
 /// Nothing is stopped or made for an operation that can only fail, as a node that it needs is silent. Only those count that are
 /// known to be, and still are.
 pub(super) async fn check_reachable(
@@ -41,19 +48,20 @@ pub(super) async fn check_reachable(
         match client.hello(false).await {
             Ok(_) => {}
             Err(CallError::NotReached(why)) => {
-                return Err(Status::failed_precondition(format!(
-                    "{name} is needed for this operation, but is unreachable: {why}; if its host is down: gnt-node \
+                return Err(unavailable(
+                    name,
+                    format!(
+                        "{name} is needed for this operation, but is unreachable: {why}; if its host is down: gnt-node \
                      modify --offline yes {name}"
-                )));
+                    ),
+                ));
             }
             Err(CallError::Incompatible(why)) => {
-                return Err(Status::failed_precondition(format!(
-                    "{name} is needed for this operation, but {why}"
-                )));
+                return Err(unavailable(name, format!("{name} is needed for this operation, but {why}")));
             }
             Err(CallError::Refused { message, .. }) => {
                 let text = format!("{name} is needed for this operation, but rejects this master: {message}");
-                return Err(Status::failed_precondition(text));
+                return Err(unavailable(name, text));
             }
         }
     }
@@ -71,10 +79,13 @@ pub(super) async fn check_shared_dir(
     for node in nodes {
         let Some(state) = fresh_state(handle, cluster, node).await else { continue };
         if !state.disk_templates.iter().any(|kept| kept == template) {
-            return Err(Status::failed_precondition(format!(
-                "{node} cannot store disks of the template {template}: in its configuration file, set \
+            return Err(unavailable(
+                node,
+                format!(
+                    "{node} cannot store disks of the template {template}: in its configuration file, set \
                  shared_storage_dir to the directory that all nodes share, and restart its daemon"
-            )));
+                ),
+            ));
         }
     }
     Ok(())
@@ -93,9 +104,7 @@ pub(super) async fn check_programs(
         }
         let host = fresh_state(&term.handle, cluster, node).await.and_then(|state| state.host.clone());
         if let Some(lacking) = host.and_then(|host| need.lacking(cluster, &node_facts(host))) {
-            return Err(Status::failed_precondition(format!(
-                "{node} cannot run instances: it lacks {lacking}"
-            )));
+            return Err(unavailable(node, format!("{node} cannot run instances: it lacks {lacking}")));
         }
     }
     Ok(())

@@ -10,8 +10,9 @@ use muster_core::{
     model::Cluster,
     names::{NodeName, OsName, nearest},
     ops::{OsNodes, OsUse},
+    refusal::Refusal,
 };
-use muster_proto::v1;
+use muster_proto::{transport::unmet, v1};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -45,16 +46,21 @@ fn check_lists(used: &OsUse, known: &v1::OsInfo, place: &str) -> Result<(), Stri
     }
 }
 
-fn check_listed(used: &OsUse, node: &NodeName, oses: &[v1::OsInfo], images: &[&str]) -> Result<(), String> {
+fn check_listed(used: &OsUse, node: &NodeName, oses: &[v1::OsInfo], images: &[&str]) -> Result<(), Refusal> {
     let os = used.os.base();
     match oses.iter().find(|known| known.name == os.as_str()).map(|known| (known, &known.problem)) {
-        Some((known, None)) => check_lists(used, known, &format!(" on {node}")),
+        Some((known, None)) => check_lists(used, known, &format!(" on {node}")).map_err(Refusal::invalid),
         Some(_) | None if !used.is_required => Ok(()),
-        Some((_, Some(problem))) => Err(format!("cannot use OS definition {os} on {node}: {problem}")),
+        Some((_, Some(problem))) => {
+            Err(Refusal::wrong_state(format!("cannot use OS definition {os} on {node}: {problem}"))
+                .about("image", &os))
+        }
         None => {
             let names = oses.iter().map(|known| known.name.as_str()).chain(images.iter().copied());
             let near = nearest(os.as_str(), names).map(|near| format!("; did you mean {near}?"));
-            Err(format!("{node} has no OS definition {os}{} (see gnt-os list)", near.unwrap_or_default()))
+            let text =
+                format!("{node} has no OS definition {os}{} (see gnt-os list)", near.unwrap_or_default());
+            Err(Refusal::not_found(text).about("image", &os))
         }
     }
 }
@@ -73,12 +79,12 @@ async fn check_on(
     cluster: &Cluster,
     node: &NodeName,
     used: &OsUse,
-) -> Result<(), String> {
+) -> Result<(), Refusal> {
     if used.is_image && used.variant.is_some() {
-        return Err(format!("{} is an image, and has no variants", used.os.base()));
+        return Err(Refusal::invalid(format!("{} is an image, and has no variants", used.os.base())));
     }
     if used.is_image || used.os.base().is_none() {
-        return check_lists(used, &v1::OsInfo::default(), "");
+        return check_lists(used, &v1::OsInfo::default(), "").map_err(Refusal::invalid);
     }
     if !used.is_required && !used.needs_lists() {
         return Ok(());
@@ -86,7 +92,8 @@ async fn check_on(
     let Ok(client) = handle.nodes.node(node) else { return Ok(()) };
     let Ok(Ok(listed)) = timeout(OSES_LIMIT, client.list_oses()).await else { return Ok(()) };
     match outdated(handle, node).filter(|_| used.needs_lists()) {
-        Some(info) => Err(info.needs_upgrade(node, "OS variants and parameters")),
+        Some(info) => Err(Refusal::node_unavailable(info.needs_upgrade(node, "OS variants and parameters"))
+            .about("node", node)),
         None => {
             check_listed(used, node, &listed.oses, &Vec::from_iter(cluster.images.keys().map(OsName::as_str)))
         }
@@ -106,7 +113,7 @@ pub(super) async fn check(handle: &ClusterHandle, subject: &Subject<'_>) -> Resu
         }
     };
     let checked = join_all(nodes.iter().map(|node| check_on(handle, cluster, node, &used))).await;
-    checked.into_iter().collect::<Result<(), _>>().map_err(Status::failed_precondition)
+    checked.into_iter().collect::<Result<(), _>>().map_err(unmet)
 }
 
 /// Returns the nodes that could not install a new instance's OS, if its primary node is still to be chosen.
@@ -124,7 +131,7 @@ pub(super) async fn unfit_nodes(
     };
     let checked = join_all(nodes.iter().map(|node| check_on(handle, cluster, node, &used))).await;
     if let Some(Err(why)) = checked.first().filter(|_| checked.iter().all(Result::is_err)) {
-        return Err(Status::failed_precondition(format!("no node can install {}: {why}", used.os)));
+        return Err(unmet(why.reworded(format!("no node can install {}: {why}", used.os))));
     }
     let unfit = nodes.iter().zip(checked).filter(|(_, checked)| checked.is_err());
     Ok(unfit
@@ -149,7 +156,10 @@ mod tests {
             ..v1::OsInfo::default()
         };
         let oses = [info("debian", &["trixie", "sid"], &["Mirror"]), info("plain", &[], &[])];
-        check_listed(used, &NodeName::parse("node1").unwrap(), &oses, &[]).err().unwrap_or_default()
+        check_listed(used, &NodeName::parse("node1").unwrap(), &oses, &[])
+            .err()
+            .map(|why| why.message)
+            .unwrap_or_default()
     }
 
     fn named(os: &str, force_variant: bool, params: &str) -> OsUse {

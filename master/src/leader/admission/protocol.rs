@@ -71,7 +71,7 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, plans: &[&P
         // Its daemon may have been replaced a moment ago.
         handle.nodes.refresh_live(std::slice::from_ref(node)).await;
         if let Some(info) = outdated(handle, node) {
-            return Err(Status::failed_precondition(info.needs_upgrade(node, &what)));
+            return Err(super::hosts::unavailable(node, info.needs_upgrade(node, &what)));
         }
     }
     Ok(())
@@ -92,10 +92,13 @@ pub(super) async fn check_candidates(
         let release =
             state.as_ref().and_then(|it| muster_proto::convert::releases::daemon_releases(it, true).last());
         if let Some((_, release)) = release.filter(|(_, it)| muster_host::is_older_release(it, "0.3.0")) {
-            return Err(Status::failed_precondition(format!(
-                "the master candidate {} runs Muster {release}, which knows no {feature}: upgrade it first",
-                node.name
-            )));
+            return Err(super::hosts::unavailable(
+                &node.name,
+                format!(
+                    "the master candidate {} runs Muster {release}, which knows no {feature}: upgrade it first",
+                    node.name
+                ),
+            ));
         }
     }
     Ok(())

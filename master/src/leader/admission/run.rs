@@ -7,6 +7,7 @@ use muster_core::{
     engine::{Admitted, Input},
     ops::{Findings, Op, Refusal},
 };
+use muster_proto::transport::{refusal_of, refusal_status};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -72,7 +73,10 @@ async fn gather(term: &LeaderState, subject: &Subject<'_>) -> Result<Findings, S
 
 async fn gather_for_child(term: &LeaderState, child: &Subject<'_>) -> Result<Findings, Status> {
     let found = gather(term, child).await;
-    found.map_err(|why| Status::new(why.code(), format!("{}: {}", child.op.target(), why.message())))
+    found.map_err(|why| {
+        let text = format!("{}: {}", child.op.target(), why.message());
+        refusal_status(why.code(), refusal_of(&why).reworded(text))
+    })
 }
 
 /// Performs [`muster_core::engine::Effect::Admit`].
@@ -90,9 +94,11 @@ async fn conclude(
 ) -> Result<Findings, Refusal> {
     let limit = if is_urgent { URGENT_LIMIT } else { QUEUED_LIMIT };
     match timeout(limit, AssertUnwindSafe(checks).catch_unwind()).await {
-        Ok(Ok(found)) => found.map_err(|status| Refusal(status.message().to_owned())),
+        Ok(Ok(found)) => found.map_err(|status| refusal_of(&status)),
         // Ending the daemon would not help: the next master would check the same job.
-        Ok(Err(_)) => Err(Refusal("its checks panicked, which is a bug; see the master's log".to_owned())),
+        Ok(Err(_)) => {
+            Err(Refusal::other("its checks panicked, which is a bug; see the master's log".to_owned()))
+        }
         Err(_) => {
             tracing::warn!(job, ?limit, "a node has not answered in time: the job starts without its answer");
             Ok(Findings::default())
@@ -115,6 +121,6 @@ mod tests {
     #[tokio::test]
     async fn a_panic_refuses_the_job_instead_of_leaving_it_waiting() {
         let refusal = conclude(1, false, async { panic!("a bug") }).await.unwrap_err();
-        assert!(refusal.0.contains("panicked"), "{refusal:?}");
+        assert!(refusal.message.contains("panicked"), "{refusal:?}");
     }
 }

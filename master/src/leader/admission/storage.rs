@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
 use muster_core::{edit::Edit, ops::OpenRoles, storage::VolumeId};
+use muster_proto::transport::unmet;
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -58,7 +59,7 @@ pub(super) async fn adopted_sizes(
     if adopted.is_empty() {
         return Ok(sizes);
     }
-    let preview = subject.preview.as_ref().map_err(|why| Status::failed_precondition(&why.0))?;
+    let preview = subject.preview.as_ref().map_err(|why| unmet(why.clone()))?;
     let volumes = preview.instance().into_iter().flat_map(|instance| instance.volumes());
     for (node, volume) in volumes.filter(|(_, it)| it.is_adopted() && adopted.contains(&&it.id())) {
         let (id, name) = (volume.id(), &volume.pool);
@@ -68,7 +69,7 @@ pub(super) async fn adopted_sizes(
         if !volume.is_shared() && op.open_roles(cluster).is_some_and(|roles| roles != OpenRoles::Secondary) {
             return Err(refuse("name its node with -n NODE"));
         }
-        let pool = cluster.pools.named(name).map_err(|why| refuse(&why.0))?;
+        let pool = cluster.pools.named(name).map_err(|why| refuse(&why.message))?;
         let mut report = pools::query(term, pool, node, Detail::Volumes(vec![volume.clone()])).await;
         let found = report.volumes.pop().unwrap_or_default();
         let bytes = found.size_bytes.ok_or_else(|| {

@@ -5,8 +5,9 @@ use muster_core::{
     calls::{Call, NodeCall},
     names::InstanceName,
     ops::{ObjectKind, Plan},
+    refusal::Refusal,
 };
-use muster_proto::v1::RunState;
+use muster_proto::{transport::unmet, v1::RunState};
 use tonic::Status;
 
 use super::subject::Subject;
@@ -49,8 +50,8 @@ pub(super) async fn check(handle: &ClusterHandle, subject: &Subject<'_>) -> Resu
         return Ok(());
     }
     let why = stray_guests::refusal(&node);
-    Err(Status::failed_precondition(format!(
+    Err(unmet(Refusal::wrong_state(format!(
         "the primary node of {} is {}, but {why}",
         instance.name, instance.primary
-    )))
+    ))))
 }

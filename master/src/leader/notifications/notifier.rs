@@ -7,9 +7,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use muster_core::{model::Cluster, names, problems::Finding, verify::VerifyCode};
+use muster_core::{model::Cluster, problems::Finding, refusal::Refusal, verify::VerifyCode};
 use muster_host::{lock, wall_clock_ms};
-use muster_proto::v1;
+use muster_proto::{transport::refusal_status, v1};
 use tonic::Status;
 use uuid::Uuid;
 
@@ -45,11 +45,10 @@ pub(crate) struct Notifier {
 }
 
 fn unknown(name: &str, all: &BTreeMap<String, Target>) -> Status {
-    Status::not_found(names::unknown(
-        "notification target",
-        &format!("{name:.80}"),
-        all.keys().map(String::as_str),
-    ))
+    refusal_status(
+        tonic::Code::NotFound,
+        Refusal::unknown("notification target", &format!("{name:.80}"), all.keys().map(String::as_str)),
+    )
 }
 
 fn check_new_name(name: &str, all: &BTreeMap<String, Target>) -> Result<(), String> {

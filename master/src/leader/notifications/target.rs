@@ -254,7 +254,7 @@ impl Target {
 fn projects(cluster: &Cluster, names: &str) -> Result<BTreeSet<Uuid>, String> {
     let uuid = |name: &str| {
         let name = ProjectName::parse(name.trim()).map_err(|why| why.to_string())?;
-        Ok(cluster.project_named(&name)?.uuid)
+        Ok(cluster.project_named(&name).map_err(|why| why.message)?.uuid)
     };
     names.split_terminator(',').map(uuid).collect()
 }

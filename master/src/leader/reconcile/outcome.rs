@@ -58,8 +58,7 @@ mod tests {
 
     #[test]
     fn an_error_becomes_one_bounded_line() {
-        let line =
-            |message| error_line(&JobError { kind: ErrorKind::Failed, message, objections: Vec::new() });
+        let line = |message| error_line(&JobError::new(ErrorKind::Failed, message));
         assert_eq!(line("qemu:\n  no \x1bmemory\n".to_owned()), "qemu: no \\u{1b}memory");
         assert_eq!(line("é".repeat(1000)), format!("{} ...", "é".repeat(ERROR_CHARS_MAX)));
     }

@@ -15,6 +15,7 @@ use muster_core::{
     ops::Submitter,
 };
 use muster_host::lock;
+use muster_proto::transport::refusal_status;
 use tonic::{Request, Status};
 use uuid::Uuid;
 
@@ -39,7 +40,7 @@ pub(crate) struct Call {
 pub(crate) fn denied(denial: Denial) -> Status {
     match denial {
         Denial::Forbidden(why) => Status::permission_denied(why),
-        Denial::Unknown(why) => Status::not_found(why),
+        Denial::Unknown(why) => refusal_status(tonic::Code::NotFound, why),
     }
 }
 

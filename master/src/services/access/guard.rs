@@ -10,7 +10,9 @@ use muster_core::{
     certificates::ClientRole,
 };
 use muster_host::lock;
-use muster_proto::transport::{LOCAL_ROLES, Roles, accept_token, is_for_clients, purpose, roles_for};
+use muster_proto::transport::{
+    LOCAL_ROLES, Roles, accept_token, is_for_clients, purpose, roles_for, with_reason,
+};
 use tonic::{
     Code, Status,
     body::Body,
@@ -71,7 +73,7 @@ async fn answer(
         Err(refusal) => refusal.into_http(),
     };
     pending.finish(Status::from_header_map(response.headers()).filter(|it| it.code() != Code::Ok)).await;
-    Ok(response)
+    Ok(with_reason(response))
 }
 
 fn admit(

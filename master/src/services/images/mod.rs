@@ -11,8 +11,9 @@ use muster_core::{
     ops::OsAdd,
     os_image::Sha256Hex,
 };
-use muster_proto::v1::{
-    self, image_service_server::ImageService, store_image_start::Target, upload_image_request::Part,
+use muster_proto::{
+    transport::unmet,
+    v1::{self, image_service_server::ImageService, store_image_start::Target, upload_image_request::Part},
 };
 use tokio::{sync::Semaphore, time::timeout};
 use tonic::{Request, Response, Status, Streaming};
@@ -44,7 +45,7 @@ fn invalid(error: impl ToString) -> Status {
 async fn receiver(handle: &ClusterHandle, name: &str) -> Result<NodeClient, Status> {
     let (name, cluster) = (OsName::parse(name).map_err(invalid)?, handle.cluster()?);
     handle.check_takes_jobs()?;
-    OsAdd::check_name(&cluster, &name).map_err(|refusal| Status::failed_precondition(refusal.0))?;
+    OsAdd::check_name(&cluster, &name).map_err(unmet)?;
     let mut usable = Vec::new();
     let mut causes = String::new();
     for (node, listed) in list_all(handle, &cluster).await {
