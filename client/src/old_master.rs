@@ -83,7 +83,8 @@ fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
         ) => defaults.copy_bandwidth.map(|_| "defaults.copy_bandwidth"),
         _ => None,
     };
-    own.into_iter().chain((request.copy_bandwidth > 0).then_some("copy_bandwidth")).collect()
+    let bandwidth = (request.copy_bandwidth > 0).then_some("copy_bandwidth");
+    own.into_iter().chain(bandwidth).chain(request.precondition.as_ref().map(|_| "precondition")).collect()
 }
 
 /// Replaces the fields that a master before 0.3.0 can do without.

@@ -264,9 +264,17 @@ pub struct Network {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dns: Vec<IpAddr>,
     pub tags: Tags,
+    /// Unset until the first change: see [`Network::serial`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serial: Option<u32>,
 }
 
 impl Network {
+    /// Returns a number that starts at 1, and grows with each job that changes the network.
+    pub fn serial(&self) -> u32 {
+        self.serial.unwrap_or(1)
+    }
+
     /// Whether an address lies in it.
     pub fn contains(&self, ip: IpAddr) -> bool {
         match ip {

@@ -8995,6 +8995,9 @@ pub struct NetworkInfo {
     /// Name servers.
     #[prost(string, repeated, tag = "14")]
     pub dns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Starts at 1, and grows with each job that changes it.
+    #[prost(uint32, tag = "15")]
+    pub serial: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NetworkInstance {
@@ -13780,7 +13783,7 @@ pub struct SubmitRequest {
     #[prost(bool, tag = "3")]
     pub dry_run: bool,
     /// Drawn by the client: if its user repeats the submission, the answer is the first job's id. The same ID with
-    /// another operation, dry_run or dependencies is refused with ALREADY_EXISTS.
+    /// another operation, dry_run, dependencies or precondition is refused with ALREADY_EXISTS.
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
     /// Jobs that must be over before this one starts; at most 100.
@@ -13798,6 +13801,18 @@ pub struct SubmitRequest {
     /// Limits the disk copies of this job and of its children, in MiB/s. The cluster's limit applies if it is lower, or with 0.
     #[prost(uint32, tag = "9")]
     pub copy_bandwidth: u32,
+    /// Checked once the job has its locks. If it does not hold, the job is refused with the reason "conflict".
+    #[prost(message, optional, tag = "10")]
+    pub precondition: ::core::option::Option<Precondition>,
+}
+/// Expected properties of the instance or network on which an operation acts. Unset fields are not checked.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Precondition {
+    #[prost(string, optional, tag = "1")]
+    pub uuid: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in InstanceInfo and NetworkInfo. With 0 the object must not exist, or the reason is "already_exists".
+    #[prost(uint32, optional, tag = "2")]
+    pub serial: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Dependency {

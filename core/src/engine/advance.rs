@@ -57,9 +57,20 @@ impl Engine {
         job.started_ms = Some(now.wall_ms);
         job.timings.locks_ms = waited;
         self.note_project(id);
-        if let Err(refusal) = self.check_same_object(id).and_then(|()| self.place(id, now)) {
+        let is_expected = self.check_same_object(id).and_then(|()| self.check_precondition(id));
+        if let Err(refusal) = is_expected.and_then(|()| self.place(id, now)) {
             self.refuse(id, &refusal, now);
         }
+    }
+
+    fn check_precondition(&self, id: u64) -> Result<(), Refusal> {
+        let Submission { op, context, .. } = &self.jobs[&id].submission;
+        let Some(cluster) = self.cluster.as_ref().filter(|_| !context.precondition.is_empty()) else {
+            return Ok(());
+        };
+        context
+            .precondition
+            .check(op, CheckInput { cluster, context, local: &self.local, undone: &[], hosts: None })
     }
 
     /// Checks that the nodes have room for a prepared job, and starts its pre hooks. From then on its plan is a claim.

@@ -26,6 +26,8 @@ impl FollowUps {
     ) -> Vec<Submission> {
         let mut submissions: Vec<Submission> = Vec::new();
         let (mut current, mut previous_stage) = (None, 0..0);
+        // The parent releases its locks, so another job can come between it and a child.
+        let mut precondition = parent.context.precondition;
         for FollowUp { op, after, stage, dry_run } in self.operations {
             if std::mem::replace(&mut current, stage) != stage {
                 previous_stage = previous_stage.end..submissions.len();
@@ -35,6 +37,9 @@ impl FollowUps {
             (context.caller, context.is_confined) =
                 (parent.context.caller.clone(), parent.context.is_confined);
             context.project = parent.context.project.clone().filter(|_| context.is_confined);
+            context.precondition = precondition;
+            // The first real job advances the serial number.
+            precondition.serial = precondition.serial.filter(|_| dry_run);
             let earlier = previous_stage.clone().chain(after).filter_map(|index| submissions.get(index));
             let wanted =
                 |job: &Submission| Dependency { job: job.id, endings: BTreeSet::from([Ending::Success]) };

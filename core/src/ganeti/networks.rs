@@ -56,6 +56,7 @@ impl GanetiConfig {
         }
         let mut network = Network {
             uuid,
+            serial: None,
             name: NetworkName::parse(&source.name)?,
             subnet: Subnet::parse(&source.network)?,
             gateway: source.gateway,

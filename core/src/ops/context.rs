@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{PendingAddresses, Repair};
+use super::{PendingAddresses, Precondition, Repair};
 use crate::{
     access::{Caller, ProjectRef},
     devices::Mac,
@@ -69,6 +69,8 @@ pub struct SubmitContext {
     /// Whether the caller is an operator of that project only.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_confined: bool,
+    #[serde(default, skip_serializing_if = "Precondition::is_empty")]
+    pub precondition: Precondition,
     /// Filled in by the engine for each check, and not stored.
     #[serde(skip)]
     pub pending_addresses: PendingAddresses,

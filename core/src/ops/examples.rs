@@ -373,6 +373,7 @@ pub fn networked() -> Cluster {
         |link: &str| Connection { mode: LinkMode::Bridged, link: link.to_owned(), vlan: String::new() };
     let lan = Network {
         uuid: uuid(610),
+        serial: None,
         name: network_name("lan"),
         subnet: subnet("198.51.100.0/24"),
         gateway: Some([198, 51, 100, 254].into()),

@@ -70,6 +70,7 @@ mod os;
 mod placing;
 mod plan;
 mod plan_parts;
+mod precondition;
 mod prepare;
 mod project_rules;
 mod properties;
@@ -105,6 +106,7 @@ pub use mirror::replica_check::{ReplicaCheck, ReplicaSource};
 pub use needs::{Findings, HostNeed, Inquiry, OsNodes, OsUse, Preview};
 pub use placing::{OpenRoles, PlacementOptions, Survey, resolved};
 pub use plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
+pub use precondition::Precondition;
 pub use properties::{GlobalGuard, Properties, Rescue};
 
 /// The kind of object on which an operation acts (`GANETI_OBJECT_TYPE`).

@@ -141,6 +141,7 @@ pub(super) fn prepare_checked<O: Operation>(
 ) -> Prepared {
     let mut plan = op.plan(given, checked);
     stamp_instances(&mut plan, given);
+    stamp_networks(&mut plan, given.cluster);
     plan.warnings.extend(snapshot::common::left_behind(given.cluster, &plan));
     plan.warnings.extend(super::backup::owners::colocated(given.cluster, &plan));
     let (nodes, env, env_post) = hooks(op, given, checked, &plan, job);
@@ -180,6 +181,17 @@ fn stamp_instances(plan: &mut Plan, given: CheckInput<'_>) {
         {
             instance.serial = before.serial.saturating_add(1);
             instance.modified_ms = given.context.now_ms;
+        }
+    }
+}
+
+/// Advances the serial number of each existing network that the plan changes.
+fn stamp_networks(plan: &mut Plan, cluster: &Cluster) {
+    for edit in &mut plan.edits {
+        if let Edit::NetworkPut { network } = edit
+            && let Some(before) = cluster.networks.get(&network.uuid).filter(|before| **before != **network)
+        {
+            network.serial = Some(before.serial().saturating_add(1));
         }
     }
 }

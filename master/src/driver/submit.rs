@@ -6,7 +6,7 @@ use muster_core::{
     access::{Caller, ProjectRef},
     engine::{Dependency, Ending, Input, Job, JobBrief, Priority, Submission, SubmitError},
     model::Cluster,
-    ops::{Findings, Op, Repair, SubmitContext},
+    ops::{Findings, Op, Precondition, Repair, SubmitContext},
 };
 use muster_host::error_chain;
 use uuid::Uuid;
@@ -46,6 +46,7 @@ pub struct Request {
     pub will_wait: bool,
     /// See [`SubmitContext::copy_bandwidth`].
     pub copy_bandwidth: Option<std::num::NonZeroU32>,
+    pub precondition: Precondition,
     /// An admin asks, or the master itself: there is room for some of them when the queue is full.
     pub is_by_admin: bool,
 }
@@ -69,6 +70,7 @@ impl Request {
             parent: None,
             will_wait: false,
             copy_bandwidth: None,
+            precondition: Precondition::default(),
             is_by_admin: true,
         }
     }
@@ -165,6 +167,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             awaits_admission: true,
             request_digest: request.request_digest,
             copy_bandwidth: request.copy_bandwidth,
+            precondition: request.precondition,
             caller: Some(request.caller.into()),
             is_confined: request.confined_to.is_some(),
             project: request.confined_to,

@@ -64,6 +64,7 @@ impl OperationService for Operations {
             parent: submit.parent,
             will_wait: submit.will_wait,
             copy_bandwidth: submit.copy_bandwidth,
+            precondition: submit.precondition,
             is_by_admin: call.is_admin(),
         };
         match admit(&master.term, &mut request).await {
@@ -120,7 +121,7 @@ async fn admit(term: &LeaderState, request: &mut driver::Request) -> Result<Find
 fn digest(call: &Call, submit: &Submit) -> Uuid {
     // A certificate can have the name of a local user.
     let is_certificate = call.who.caller.kind == CallerKind::Certificate;
-    let request = encode(&(is_certificate, &submit.op, submit.dry_run, &submit.depends));
+    let request = encode(&(is_certificate, &submit.op, submit.dry_run, &submit.depends, submit.precondition));
     Uuid::new_v5(&Uuid::nil(), request.as_ref())
 }
 

@@ -67,6 +67,7 @@ pub fn network_info(cluster: &Cluster, network: &Network) -> v1::NetworkInfo {
     v1::NetworkInfo {
         name: network.name.to_string(),
         uuid: network.uuid.to_string(),
+        serial: network.serial(),
         subnet: network.subnet.to_string(),
         gateway: network.gateway.map(|ip| ip.to_string()),
         subnet6: network.subnet6.map(|range| range.to_string()),

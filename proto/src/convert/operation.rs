@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use muster_core::{
     engine::{DEPENDS_MAX, Dependency, Ending, Priority},
     names::NodeName,
-    ops::{self, Op},
+    ops::{self, Op, Precondition},
 };
 
 use super::{
@@ -42,6 +42,7 @@ pub struct Submit {
     pub will_wait: bool,
     /// In MiB/s.
     pub copy_bandwidth: Option<std::num::NonZeroU32>,
+    pub precondition: Precondition,
 }
 
 /// Reads a submission; `local` is the node whose master daemon reads it.
@@ -59,7 +60,14 @@ pub fn submit(wire: v1::SubmitRequest, local: &NodeName) -> Result<Submit, WireE
     {
         return Err(WireError::wrong("after_shutdown", "true", "it is allowed only in a dry run"));
     }
+    let v1::Precondition { uuid, serial } = wire.precondition.unwrap_or_default();
+    let precondition = Precondition { uuid: Field::read("precondition.uuid", uuid)?, serial };
+    if !precondition.is_empty() && !op.takes_precondition() {
+        let right = "only an operation on one instance or network takes a precondition";
+        return Err(WireError::wrong("precondition", op.row().op_id, right));
+    }
     Ok(Submit {
+        precondition,
         op,
         reason: fields::text("reason", wire.reason, REASON_BYTES_MAX, reason_right)?,
         dry_run: wire.dry_run,

@@ -40,6 +40,7 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         "InstanceModify.notes",
         "InstanceModify.project",
         "SubmitRequest.copy_bandwidth",
+        "SubmitRequest.precondition",
     ];
     assert_eq!(
         Vec::from_iter(skipped_by(V0_2_0)),

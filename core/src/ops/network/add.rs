@@ -82,6 +82,7 @@ impl Operation for NetworkAdd {
         let tags = Tags::default().with(&self.tags);
         let network = Network {
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
+            serial: None,
             name: self.name.clone(),
             subnet: self.subnet,
             gateway: self.gateway,

@@ -50,8 +50,13 @@ pub(crate) fn object<'a>(cluster: &'a Cluster, object: &TagObject) -> Result<(Ta
     })
 }
 
-/// Plans a change of tags. An instance is replaced whole, which advances its serial number and modification time.
+/// Plans a change of tags. An instance or a network is replaced whole, which advances its serial number.
 pub(super) fn plan(cluster: &Cluster, tagged: &Tagged, add: Tags, remove: Tags) -> Plan {
+    if let Tagged::Network(uuid) = tagged {
+        let mut network = Box::new(cluster.networks[uuid].clone());
+        network.tags.change(&add, &remove);
+        return Plan::new().edit(Edit::NetworkPut { network });
+    }
     let Tagged::Instance(name) = tagged else {
         return Plan::new().edit(Edit::TagsChange { object: tagged.clone(), add, remove });
     };
