@@ -64,6 +64,11 @@ fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
             | Operation::InstanceModify(v1::InstanceModify { project: Some(_), .. })
             | Operation::ClientCertificateSign(v1::ClientCertificateSign { project: Some(_), .. }),
         ) => Some("project"),
+        Some(Operation::InstanceAdd(op)) if !op.notes.is_empty() => Some("notes"),
+        Some(Operation::InstanceMultiAlloc(op)) if op.instances.iter().any(|it| !it.notes.is_empty()) => {
+            Some("notes")
+        }
+        Some(Operation::OsAdd(op)) => op.source_sha256.as_ref().map(|_| "source_sha256"),
         Some(Operation::InstanceMultiAlloc(op)) => {
             op.instances.iter().find_map(|it| it.project.as_ref()).map(|_| "project")
         }

@@ -200,6 +200,12 @@ impl TryFrom<String> for MacPrefix {
     }
 }
 
+impl fmt::Display for MacPrefix {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
 impl From<MacPrefix> for String {
     fn from(prefix: MacPrefix) -> String {
         prefix.0

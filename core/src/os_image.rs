@@ -86,6 +86,9 @@ pub struct OsImage {
     pub content: ImageContent,
     /// Milliseconds since 1970.
     pub created_ms: u64,
+    /// The digest of the file as it was sent, if the client gave it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_sha256: Option<Sha256Hex>,
 }
 
 impl OsImage {

@@ -7925,974 +7925,6 @@ pub mod node_command_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EnrolRequest {
-    #[prost(string, tag = "1")]
-    pub token: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub name: ::prost::alloc::string::String,
-    /// PKCS#10, DER.
-    #[prost(bytes = "vec", tag = "3")]
-    pub csr_der: ::prost::alloc::vec::Vec<u8>,
-    /// The address the daemon advertises, if it has one.
-    #[prost(string, optional, tag = "4")]
-    pub advertise_ip: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(uint32, tag = "5")]
-    pub port: u32,
-    #[prost(string, tag = "6")]
-    pub version: ::prost::alloc::string::String,
-    #[prost(bool, tag = "7")]
-    pub hooks_only: bool,
-    #[prost(map = "string, string", tag = "8")]
-    pub facts: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// PKCS#10, DER, for the data certificate; a host that runs hooks only sends none.
-    #[prost(bytes = "vec", optional, tag = "9")]
-    pub data_csr_der: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
-    #[prost(message, optional, tag = "30")]
-    pub host: ::core::option::Option<HostFacts>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EnrolResponse {
-    /// Names the request in Collect.
-    #[prost(string, tag = "1")]
-    pub enrolment_uuid: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub cluster_uuid: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub cluster_name: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CollectRequest {
-    #[prost(string, tag = "1")]
-    pub enrolment_uuid: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CollectEvent {
-    #[prost(oneof = "collect_event::Event", tags = "1, 2, 3")]
-    pub event: ::core::option::Option<collect_event::Event>,
-}
-/// Nested message and enum types in `CollectEvent`.
-pub mod collect_event {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Event {
-        /// Nothing decided yet; repeated every 10 s.
-        #[prost(message, tag = "1")]
-        Pending(super::Pending),
-        #[prost(message, tag = "2")]
-        Issued(super::Issued),
-        /// The request is unknown, expired or withdrawn for good.
-        #[prost(string, tag = "3")]
-        Gone(::prost::alloc::string::String),
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Pending {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Issued {
-    #[prost(string, tag = "1")]
-    pub certificate_pem: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub trust: ::core::option::Option<Trust>,
-    #[prost(string, tag = "3")]
-    pub node_name: ::prost::alloc::string::String,
-    #[prost(string, tag = "4")]
-    pub node_uuid: ::prost::alloc::string::String,
-    /// For the key of data_csr_der, if there was one.
-    #[prost(string, optional, tag = "5")]
-    pub data_certificate_pem: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CreateTokenRequest {
-    /// The token is good for this name only.
-    #[prost(string, optional, tag = "1")]
-    pub node_name: ::core::option::Option<::prost::alloc::string::String>,
-    /// Seconds; default 3600.
-    #[prost(uint32, optional, tag = "2")]
-    pub lifetime_s: ::core::option::Option<u32>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CreateTokenResponse {
-    /// The whole text for `muster-noded join`: address, CA digest and secret.
-    #[prost(string, tag = "1")]
-    pub token: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "2")]
-    pub expires_ms: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListPendingRequest {}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListPendingResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub nodes: ::prost::alloc::vec::Vec<PendingNode>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RejectPendingRequest {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RejectPendingResponse {}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PendingNode {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub enrolment_uuid: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub source_ip: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "4")]
-    pub advertise_ip: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(uint32, tag = "5")]
-    pub port: u32,
-    #[prost(uint64, tag = "6")]
-    pub since_ms: u64,
-    #[prost(string, tag = "7")]
-    pub version: ::prost::alloc::string::String,
-    #[prost(bool, tag = "8")]
-    pub hooks_only: bool,
-    #[prost(map = "string, string", tag = "9")]
-    pub facts: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// What `muster-noded join` showed on the host, to be compared.
-    #[prost(string, tag = "10")]
-    pub key: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "30")]
-    pub host: ::core::option::Option<HostFacts>,
-}
-/// Generated client implementations.
-pub mod enrolment_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    #[derive(Debug, Clone)]
-    pub struct EnrolmentServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl EnrolmentServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> EnrolmentServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> EnrolmentServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            EnrolmentServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// A new host asks to join; the token is used up when this answers.
-        pub async fn enrol(
-            &mut self,
-            request: impl tonic::IntoRequest<super::EnrolRequest>,
-        ) -> std::result::Result<tonic::Response<super::EnrolResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.EnrolmentService/Enrol",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.EnrolmentService", "Enrol"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Waits for the decision on a pending host: one event at once, then one at each change; ends after a certificate.
-        pub async fn collect(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CollectRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::CollectEvent>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.EnrolmentService/Collect",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.EnrolmentService", "Collect"));
-            self.inner.server_streaming(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod enrolment_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with EnrolmentServiceServer.
-    pub trait EnrolmentService: std::marker::Send + std::marker::Sync + 'static {
-        /// A new host asks to join; the token is used up when this answers.
-        fn enrol(
-            &self,
-            request: tonic::Request<super::EnrolRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::EnrolResponse>, tonic::Status>> + std::marker::Send;
-        /// Server streaming response type for the Collect method.
-        type CollectStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::CollectEvent, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Waits for the decision on a pending host: one event at once, then one at each change; ends after a certificate.
-        fn collect(
-            &self,
-            request: tonic::Request<super::CollectRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::CollectStream>, tonic::Status>> + std::marker::Send;
-    }
-    #[derive(Debug)]
-    pub struct EnrolmentServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> EnrolmentServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for EnrolmentServiceServer<T>
-    where
-        T: EnrolmentService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.EnrolmentService/Enrol" => {
-                    #[allow(non_camel_case_types)]
-                    struct EnrolSvc<T: EnrolmentService>(pub Arc<T>);
-                    impl<
-                        T: EnrolmentService,
-                    > tonic::server::UnaryService<super::EnrolRequest> for EnrolSvc<T> {
-                        type Response = super::EnrolResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EnrolRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as EnrolmentService>::enrol(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EnrolSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.EnrolmentService/Collect" => {
-                    #[allow(non_camel_case_types)]
-                    struct CollectSvc<T: EnrolmentService>(pub Arc<T>);
-                    impl<
-                        T: EnrolmentService,
-                    > tonic::server::ServerStreamingService<super::CollectRequest>
-                    for CollectSvc<T> {
-                        type Response = super::CollectEvent;
-                        type ResponseStream = T::CollectStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CollectRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as EnrolmentService>::collect(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CollectSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for EnrolmentServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.EnrolmentService";
-    impl<T> tonic::server::NamedService for EnrolmentServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// Generated client implementations.
-pub mod token_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// For admins; operators, who add hosts, see which ones are pending.
-    #[derive(Debug, Clone)]
-    pub struct TokenServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl TokenServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> TokenServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> TokenServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            TokenServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        pub async fn create_token(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CreateTokenRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CreateTokenResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.TokenService/CreateToken",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.TokenService", "CreateToken"));
-            self.inner.unary(req, path, codec).await
-        }
-        pub async fn list_pending(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListPendingRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListPendingResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.TokenService/ListPending",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.TokenService", "ListPending"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Forgets a pending host: another one can ask under its name.
-        pub async fn reject_pending(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RejectPendingRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RejectPendingResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.TokenService/RejectPending",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.TokenService", "RejectPending"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod token_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with TokenServiceServer.
-    pub trait TokenService: std::marker::Send + std::marker::Sync + 'static {
-        fn create_token(
-            &self,
-            request: tonic::Request<super::CreateTokenRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::CreateTokenResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-        fn list_pending(
-            &self,
-            request: tonic::Request<super::ListPendingRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::ListPendingResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-        /// Forgets a pending host: another one can ask under its name.
-        fn reject_pending(
-            &self,
-            request: tonic::Request<super::RejectPendingRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::RejectPendingResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-    }
-    /// For admins; operators, who add hosts, see which ones are pending.
-    #[derive(Debug)]
-    pub struct TokenServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> TokenServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for TokenServiceServer<T>
-    where
-        T: TokenService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.TokenService/CreateToken" => {
-                    #[allow(non_camel_case_types)]
-                    struct CreateTokenSvc<T: TokenService>(pub Arc<T>);
-                    impl<
-                        T: TokenService,
-                    > tonic::server::UnaryService<super::CreateTokenRequest>
-                    for CreateTokenSvc<T> {
-                        type Response = super::CreateTokenResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CreateTokenRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as TokenService>::create_token(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CreateTokenSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.TokenService/ListPending" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListPendingSvc<T: TokenService>(pub Arc<T>);
-                    impl<
-                        T: TokenService,
-                    > tonic::server::UnaryService<super::ListPendingRequest>
-                    for ListPendingSvc<T> {
-                        type Response = super::ListPendingResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListPendingRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as TokenService>::list_pending(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListPendingSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.TokenService/RejectPending" => {
-                    #[allow(non_camel_case_types)]
-                    struct RejectPendingSvc<T: TokenService>(pub Arc<T>);
-                    impl<
-                        T: TokenService,
-                    > tonic::server::UnaryService<super::RejectPendingRequest>
-                    for RejectPendingSvc<T> {
-                        type Response = super::RejectPendingResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RejectPendingRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as TokenService>::reject_pending(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RejectPendingSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for TokenServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.TokenService";
-    impl<T> tonic::server::NamedService for TokenServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListGroupsRequest {
     /// Names wanted; empty for all. An unknown one is NOT_FOUND, with the nearest known one.
@@ -9220,6 +8252,9 @@ pub struct OsImage {
     pub content: ::core::option::Option<ImageContent>,
     #[prost(uint64, tag = "4")]
     pub created_ms: u64,
+    /// As in OsAdd.
+    #[prost(string, optional, tag = "5")]
+    pub source_sha256: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
 pub mod image_service_client {
@@ -10222,6 +9257,2562 @@ pub mod node_image_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "muster.v1.NodeImageService";
     impl<T> tonic::server::NamedService for NodeImageServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Memory and disk space in MiB, and vCPUs.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Amounts {
+    #[prost(uint64, tag = "1")]
+    pub memory_mib: u64,
+    #[prost(uint64, tag = "2")]
+    pub disk_mib: u64,
+    #[prost(uint64, tag = "3")]
+    pub vcpus: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlanBalanceRequest {
+    /// Mends broken rules, and leaves the imbalance alone.
+    #[prost(bool, tag = "1")]
+    pub only_violations: bool,
+    /// The limit on disk space and memory sent.
+    #[prost(uint64, optional, tag = "2")]
+    pub max_copied_mib: ::core::option::Option<u64>,
+    #[prost(uint32, optional, tag = "3")]
+    pub max_steps: ::core::option::Option<u32>,
+    #[prost(string, optional, tag = "4")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    /// The same state and seed give the same plan.
+    #[prost(uint64, tag = "5")]
+    pub seed: u64,
+    /// Asks for end_state.
+    #[prost(bool, tag = "6")]
+    pub with_end_state: bool,
+    /// Also evens out the measured CPU load.
+    #[prost(bool, tag = "7")]
+    pub weigh_load: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BalancePlan {
+    #[prost(message, repeated, tag = "1")]
+    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
+    /// The score of `hbal --ignore-dynu`, summed over the groups; lower is better.
+    #[prost(double, tag = "2")]
+    pub score_before: f64,
+    #[prost(double, tag = "3")]
+    pub score_after: f64,
+    #[prost(uint64, tag = "4")]
+    pub violations_before: u64,
+    #[prost(uint64, tag = "5")]
+    pub violations_after: u64,
+    /// The first 100 of the violations that remain.
+    #[prost(string, repeated, tag = "6")]
+    pub remaining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The cluster after the last step, in the text format.
+    #[prost(string, tag = "7")]
+    pub end_state: ::prost::alloc::string::String,
+    /// Why instance-place.d could not be asked, or keeps instances on their nodes, and which measurements are missing.
+    #[prost(string, repeated, tag = "8")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Set if the master has applied weigh_load. The scores then include the load.
+    #[prost(message, optional, tag = "9")]
+    pub peak_load: ::core::option::Option<PeakLoad>,
+}
+/// The CPU demand on the busiest node, as a share of its CPUs. It can exceed 1000.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PeakLoad {
+    #[prost(uint32, tag = "1")]
+    pub before_permille: u32,
+    #[prost(uint32, tag = "2")]
+    pub after_permille: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BalanceStep {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The primary node changes in a migration, and stays when the secondary is replaced.
+    #[prost(string, tag = "2")]
+    pub from_primary: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub from_secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub primary: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "5")]
+    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "6")]
+    pub copied_mib: u64,
+    /// The steps of one batch may run at the same time. Batches run in order, from 0.
+    #[prost(uint32, tag = "7")]
+    pub batch: u32,
+}
+/// Unset fields come from the policy's standard instance, and else from the cluster's defaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetCapacityRequest {
+    /// Default: the most common one.
+    #[prost(string, optional, tag = "1")]
+    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(map = "string, string", tag = "2")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(uint64, optional, tag = "3")]
+    pub disk_mib: ::core::option::Option<u64>,
+    #[prost(string, repeated, tag = "4")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Capacity {
+    #[prost(string, tag = "1")]
+    pub disk_template: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub size: ::core::option::Option<Amounts>,
+    /// The number of such instances that fit, in all and by group.
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
+    #[prost(map = "string, uint64", tag = "4")]
+    pub groups: ::std::collections::HashMap<::prost::alloc::string::String, u64>,
+    /// The count was cut off, and more may fit.
+    #[prost(bool, tag = "5")]
+    pub is_lower_bound: bool,
+    /// The causes that rule out nodes for one more, most frequent first.
+    #[prost(message, repeated, tag = "6")]
+    pub limits: ::prost::alloc::vec::Vec<CapacityLimit>,
+    /// The refusal of one more.
+    #[prost(string, tag = "7")]
+    pub explanation: ::prost::alloc::string::String,
+    /// Why instance-place.d could not be asked.
+    #[prost(string, repeated, tag = "8")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CapacityLimit {
+    /// For example memory, disk space, vCPUs or memory for N+1.
+    #[prost(string, tag = "1")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub nodes: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportStateRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportStateResponse {
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+}
+/// Generated client implementations.
+pub mod placement_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
+    #[derive(Debug, Clone)]
+    pub struct PlacementServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl PlacementServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> PlacementServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> PlacementServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            PlacementServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
+        pub async fn plan_balance(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PlanBalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/PlanBalance",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "PlanBalance"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn get_capacity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetCapacityRequest>,
+        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/GetCapacity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "GetCapacity"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Writes the cluster in the text format of Ganeti's htools.
+        pub async fn export_state(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportStateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportStateResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PlacementService/ExportState",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PlacementService", "ExportState"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod placement_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
+    pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
+        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
+        fn plan_balance(
+            &self,
+            request: tonic::Request<super::PlanBalanceRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status>> + std::marker::Send;
+        fn get_capacity(
+            &self,
+            request: tonic::Request<super::GetCapacityRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::Capacity>, tonic::Status>> + std::marker::Send;
+        /// Writes the cluster in the text format of Ganeti's htools.
+        fn export_state(
+            &self,
+            request: tonic::Request<super::ExportStateRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ExportStateResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
+    #[derive(Debug)]
+    pub struct PlacementServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> PlacementServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for PlacementServiceServer<T>
+    where
+        T: PlacementService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.PlacementService/PlanBalance" => {
+                    #[allow(non_camel_case_types)]
+                    struct PlanBalanceSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::PlanBalanceRequest>
+                    for PlanBalanceSvc<T> {
+                        type Response = super::BalancePlan;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PlanBalanceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::plan_balance(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PlanBalanceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.PlacementService/GetCapacity" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetCapacitySvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::GetCapacityRequest>
+                    for GetCapacitySvc<T> {
+                        type Response = super::Capacity;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCapacityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::get_capacity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetCapacitySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.PlacementService/ExportState" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportStateSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::ExportStateRequest>
+                    for ExportStateSvc<T> {
+                        type Response = super::ExportStateResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportStateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::export_state(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportStateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for PlacementServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.PlacementService";
+    impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SubmitRequest {
+    #[prost(message, optional, tag = "1")]
+    pub operation: ::core::option::Option<Operation>,
+    /// Why, at most 1 KiB; scripts see it as GANETI_JOB_REASON.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// Locks, checks and pre scripts run; nothing is changed.
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
+    /// Drawn by the client: if its user repeats the submission, the answer is the first job's id. The same ID with
+    /// another operation, dry_run, dependencies or precondition is refused with ALREADY_EXISTS.
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Jobs that must be over before this one starts; at most 100.
+    #[prost(message, repeated, tag = "5")]
+    pub depends: ::prost::alloc::vec::Vec<Dependency>,
+    /// -20 (first) to 19 (last) among the jobs that wait, also for locks.
+    #[prost(sint32, tag = "6")]
+    pub priority: i32,
+    /// The job whose script asks (GANETI_JOB_ID); 0 for none.
+    #[prost(uint64, tag = "7")]
+    pub parent_job: u64,
+    /// The caller will wait for the job's end: refused where that job would wait for the one whose script asks.
+    #[prost(bool, tag = "8")]
+    pub will_wait: bool,
+    /// Limits the disk copies of this job and of its children, in MiB/s. The cluster's limit applies if it is lower, or with 0.
+    #[prost(uint32, tag = "9")]
+    pub copy_bandwidth: u32,
+    /// Checked once the job has its locks. If it does not hold, the job is refused with the reason "conflict".
+    #[prost(message, optional, tag = "10")]
+    pub precondition: ::core::option::Option<Precondition>,
+}
+/// Expected properties of the instance or network on which an operation acts. Unset fields are not checked.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Precondition {
+    #[prost(string, optional, tag = "1")]
+    pub uuid: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in InstanceInfo and NetworkInfo. With 0 the object must not exist, or the reason is "already_exists".
+    #[prost(uint32, optional, tag = "2")]
+    pub serial: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Dependency {
+    #[prost(uint64, tag = "1")]
+    pub job: u64,
+    /// success, error or canceled; empty for success.
+    #[prost(enumeration = "JobEnding", repeated, tag = "2")]
+    pub endings: ::prost::alloc::vec::Vec<i32>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubmitResponse {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Operation {
+    #[prost(
+        oneof = "operation::Operation",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112"
+    )]
+    pub operation: ::core::option::Option<operation::Operation>,
+}
+/// Nested message and enum types in `Operation`.
+pub mod operation {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Operation {
+        #[prost(message, tag = "1")]
+        ClusterInit(super::ClusterInit),
+        #[prost(message, tag = "2")]
+        MasterFailover(super::MasterFailover),
+        #[prost(message, tag = "3")]
+        NodeAdd(super::NodeAdd),
+        #[prost(message, tag = "4")]
+        NodeRemove(super::NodeRemove),
+        #[prost(message, tag = "5")]
+        InstanceAdd(super::InstanceAdd),
+        #[prost(message, tag = "6")]
+        BackupExport(super::BackupExport),
+        #[prost(message, tag = "7")]
+        InstanceStart(super::InstanceStart),
+        #[prost(message, tag = "8")]
+        InstanceShutdown(super::InstanceShutdown),
+        #[prost(message, tag = "9")]
+        InstanceModify(super::InstanceModify),
+        #[prost(message, tag = "10")]
+        InstanceFailover(super::InstanceFailover),
+        #[prost(message, tag = "11")]
+        InstanceRemove(super::InstanceRemove),
+        #[prost(message, tag = "12")]
+        MirrorAdd(super::MirrorAdd),
+        #[prost(message, tag = "13")]
+        MirrorRemove(super::MirrorRemove),
+        #[prost(message, tag = "14")]
+        DisksReplace(super::DisksReplace),
+        #[prost(message, tag = "15")]
+        ClusterModify(super::ClusterModify),
+        #[prost(message, tag = "16")]
+        ClusterDestroy(super::ClusterDestroy),
+        #[prost(message, tag = "17")]
+        NodeModify(super::NodeModify),
+        #[prost(message, tag = "18")]
+        CertificatesRenew(super::CertificatesRenew),
+        #[prost(message, tag = "19")]
+        ClientCertificateSign(super::ClientCertificateSign),
+        #[prost(message, tag = "20")]
+        ClientCertificateRevoke(super::ClientCertificateRevoke),
+        #[prost(message, tag = "21")]
+        JobRepair(super::JobRepair),
+        #[prost(message, tag = "22")]
+        InstanceReboot(super::InstanceReboot),
+        #[prost(message, tag = "23")]
+        InstanceReinstall(super::InstanceReinstall),
+        #[prost(message, tag = "24")]
+        InstanceRename(super::InstanceRename),
+        #[prost(message, tag = "25")]
+        DiskGrow(super::DiskGrow),
+        #[prost(message, tag = "26")]
+        InstanceMigrate(super::InstanceMigrate),
+        #[prost(message, tag = "27")]
+        MirrorsSettle(super::MirrorsSettle),
+        #[prost(message, tag = "28")]
+        MirrorsSync(super::MirrorsSync),
+        #[prost(message, tag = "40")]
+        GroupAdd(super::GroupAdd),
+        #[prost(message, tag = "41")]
+        GroupModify(super::GroupModify),
+        #[prost(message, tag = "42")]
+        GroupRemove(super::GroupRemove),
+        #[prost(message, tag = "43")]
+        GroupRename(super::GroupRename),
+        #[prost(message, tag = "44")]
+        GroupAssignNodes(super::GroupAssignNodes),
+        #[prost(message, tag = "45")]
+        NetworkAdd(super::NetworkAdd),
+        #[prost(message, tag = "46")]
+        NetworkRemove(super::NetworkRemove),
+        #[prost(message, tag = "47")]
+        NetworkModify(super::NetworkModify),
+        #[prost(message, tag = "48")]
+        NetworkConnect(super::NetworkConnect),
+        #[prost(message, tag = "49")]
+        NetworkDisconnect(super::NetworkDisconnect),
+        #[prost(message, tag = "50")]
+        TagsSet(super::TagsSet),
+        #[prost(message, tag = "51")]
+        TagsDel(super::TagsDel),
+        #[prost(message, tag = "89")]
+        InstanceMultiAlloc(super::InstanceMultiAlloc),
+        #[prost(message, tag = "60")]
+        NodeMigrate(super::NodeMigrate),
+        #[prost(message, tag = "61")]
+        NodeEvacuate(super::NodeEvacuate),
+        #[prost(message, tag = "62")]
+        InstanceMove(super::InstanceMove),
+        #[prost(message, tag = "63")]
+        DisksRecreate(super::DisksRecreate),
+        #[prost(message, tag = "64")]
+        ClusterRename(super::ClusterRename),
+        #[prost(message, tag = "65")]
+        ClusterVerify(super::ClusterVerify),
+        #[prost(message, tag = "66")]
+        BackupRemove(super::BackupRemove),
+        #[prost(message, tag = "67")]
+        NetworkRename(super::NetworkRename),
+        #[prost(message, tag = "68")]
+        OsModify(super::OsModify),
+        #[prost(message, tag = "69")]
+        OsAdd(super::OsAdd),
+        #[prost(message, tag = "70")]
+        OsRemove(super::OsRemove),
+        #[prost(message, tag = "71")]
+        NodeRecover(super::NodeRecover),
+        #[prost(message, tag = "72")]
+        NodeFence(super::NodeFence),
+        #[prost(message, tag = "73")]
+        NodeRejoin(super::NodeRejoin),
+        #[prost(message, tag = "74")]
+        NodeMaintenance(super::NodeMaintenance),
+        #[prost(message, tag = "75")]
+        NodeRoll(super::NodeRoll),
+        #[prost(message, tag = "76")]
+        ClusterRoll(super::ClusterRoll),
+        #[prost(message, tag = "77")]
+        StorageAdd(super::StorageAdd),
+        #[prost(message, tag = "78")]
+        StorageModify(super::StorageModify),
+        #[prost(message, tag = "79")]
+        StorageRemove(super::StorageRemove),
+        #[prost(message, tag = "80")]
+        DisksActivate(super::DisksActivate),
+        #[prost(message, tag = "81")]
+        DisksDeactivate(super::DisksDeactivate),
+        #[prost(message, tag = "82")]
+        SnapshotCreate(super::SnapshotCreate),
+        #[prost(message, tag = "83")]
+        SnapshotRollback(super::SnapshotRollback),
+        #[prost(message, tag = "84")]
+        SnapshotRemove(super::SnapshotRemove),
+        #[prost(message, tag = "85")]
+        BackupVerify(super::BackupVerify),
+        #[prost(message, tag = "86")]
+        ScheduleAdd(super::ScheduleAdd),
+        #[prost(message, tag = "87")]
+        ScheduleModify(super::ScheduleModify),
+        #[prost(message, tag = "88")]
+        ScheduleRemove(super::ScheduleRemove),
+        #[prost(message, tag = "91")]
+        GanetiClusterImport(super::GanetiClusterImport),
+        #[prost(message, tag = "92")]
+        GanetiInstanceImport(super::GanetiInstanceImport),
+        #[prost(message, tag = "93")]
+        GanetiGiveBack(super::GanetiGiveBack),
+        #[prost(message, tag = "94")]
+        GanetiFinish(super::GanetiFinish),
+        #[prost(message, tag = "95")]
+        ClusterReconcile(super::ClusterReconcile),
+        #[prost(message, tag = "96")]
+        ClusterBalance(super::ClusterBalance),
+        #[prost(message, tag = "97")]
+        NodeFailover(super::NodeFailover),
+        #[prost(message, tag = "98")]
+        InstanceRebuild(super::InstanceRebuild),
+        #[prost(message, tag = "100")]
+        ProjectAdd(super::ProjectAdd),
+        #[prost(message, tag = "101")]
+        ProjectModify(super::ProjectModify),
+        #[prost(message, tag = "102")]
+        ProjectRemove(super::ProjectRemove),
+        #[prost(message, tag = "103")]
+        GrantAdd(super::GrantAdd),
+        #[prost(message, tag = "104")]
+        GrantRemove(super::GrantRemove),
+        #[prost(message, tag = "105")]
+        UserAdd(super::UserAdd),
+        #[prost(message, tag = "106")]
+        UserModify(super::UserModify),
+        #[prost(message, tag = "107")]
+        UserRemove(super::UserRemove),
+        #[prost(message, tag = "108")]
+        TokenAdd(super::TokenAdd),
+        #[prost(message, tag = "109")]
+        TokenRemove(super::TokenRemove),
+        #[prost(message, tag = "110")]
+        OidcSet(super::OidcSet),
+        #[prost(message, tag = "111")]
+        InstanceApply(super::InstanceApply),
+        #[prost(message, tag = "112")]
+        NetworkApply(super::NetworkApply),
+    }
+}
+/// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeviceSettings {
+    #[prost(map = "string, string", tag = "1")]
+    pub values: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeviceChange {
+    /// add, modify or remove.
+    #[prost(string, tag = "1")]
+    pub action: ::prost::alloc::string::String,
+    /// An index, a name or a UUID; -1 or empty for the last device, or to add at the end.
+    #[prost(string, tag = "2")]
+    pub device: ::prost::alloc::string::String,
+    #[prost(map = "string, string", tag = "3")]
+    pub values: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// A change of the cluster's defaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DefaultsChange {
+    #[prost(map = "string, string", tag = "1")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "2")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "3")]
+    pub nic_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "4")]
+    pub disk_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// By the option of gnt-cluster modify, without its hyphens in front: for example ipolicy-bounds-specs.
+    #[prost(map = "string, string", tag = "5")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Replaces the SSH keys that every cloud-init seed gets.
+    #[prost(message, optional, tag = "6")]
+    pub ssh_keys: ::core::option::Option<TextList>,
+    /// The limit of each disk copy and resync, in MiB/s; 0 for none.
+    #[prost(uint32, optional, tag = "7")]
+    pub copy_bandwidth: ::core::option::Option<u32>,
+}
+/// A list that replaces another one. Unset leaves that unchanged.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TextList {
+    #[prost(string, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A change of an instance's cloud-init seed. What is unset stays.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CloudInitChange {
+    /// Default for a new instance: true if its OS is an uploaded image, or if it or the cluster has SSH keys, or it has user data.
+    #[prost(bool, optional, tag = "1")]
+    pub enabled: ::core::option::Option<bool>,
+    /// At most 32 public keys in OpenSSH's format.
+    #[prost(message, optional, tag = "2")]
+    pub ssh_keys: ::core::option::Option<TextList>,
+    /// At most 64 KiB; empty for none. Jobs show <redacted> instead.
+    #[prost(string, optional, tag = "3")]
+    pub user_data: ::core::option::Option<::prost::alloc::string::String>,
+    /// Accepts user data that cloud-init would ignore, for another program that reads the seed.
+    #[prost(bool, tag = "4")]
+    pub any_user_data: bool,
+}
+/// Options for choosing and checking nodes; see docs/placement.md.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlacementOptions {
+    /// hail for the built-in allocator, or the name of a program in the master's allocator_dir. Nodes that an operation needs and
+    /// does not name are chosen even without it. DisksReplace and DisksRecreate choose new nodes only with it.
+    #[prost(string, optional, tag = "1")]
+    pub allocator: ::core::option::Option<::prost::alloc::string::String>,
+    /// The group to choose from. Default: any for a new instance, and its own for an existing one.
+    #[prost(string, optional, tag = "2")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    /// Turns every violation into a warning.
+    #[prost(bool, tag = "3")]
+    pub ignore_capacity: bool,
+    /// Turns violations of N+1, vCPU limits and tag rules into warnings.
+    #[prost(bool, tag = "4")]
+    pub ignore_soft_errors: bool,
+    /// Treats chosen nodes like named ones: where capacity is not enforced, a lack of room is only a warning.
+    #[prost(bool, tag = "5")]
+    pub best_effort: bool,
+    /// For migrations, failovers and DisksReplace: replaces the named node if it has no room or its hooks deny.
+    #[prost(bool, tag = "6")]
+    pub is_proposal: bool,
+}
+/// OP_INIT_CLUSTER. Only on the local socket of a master without a cluster.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterInit {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// fake or qemu; empty for qemu.
+    #[prost(string, tag = "2")]
+    pub hypervisor: ::prost::alloc::string::String,
+    /// Of the interface to hook scripts: 1 or 2. Default: 1.
+    #[prost(uint32, optional, tag = "3")]
+    pub hooks_version: ::core::option::Option<u32>,
+    /// Another address of the master, IP or IP/PREFIX, and the network device that has it: both or none.
+    #[prost(string, optional, tag = "4")]
+    pub master_netdev: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub master_ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "6")]
+    pub defaults: ::core::option::Option<DefaultsChange>,
+    #[prost(bool, tag = "7")]
+    pub ganeti_compat: bool,
+    /// As in ClusterModify.
+    #[prost(string, repeated, tag = "8")]
+    pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The IP address at which other hosts reach this one. Default: the master daemon's configured or detected address.
+    #[prost(string, optional, tag = "9")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_MASTER_FAILOVER. Only on the local socket of the master candidate that is to become master.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MasterFailover {}
+/// OP_ADD_NODE. The node must be pending.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Default: what the node advertised, else its source address.
+    #[prost(string, optional, tag = "2")]
+    pub primary_ip: ::core::option::Option<::prost::alloc::string::String>,
+    /// Default: the primary address.
+    #[prost(string, optional, tag = "3")]
+    pub secondary_ip: ::core::option::Option<::prost::alloc::string::String>,
+    /// Takes the place of a node of this name that is in the cluster already (a new machine or a new key).
+    #[prost(bool, tag = "4")]
+    pub readd: bool,
+    /// The group of nodes that it is in; default: the only one.
+    #[prost(string, optional, tag = "10")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_REMOVE_NODE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_INSTANCE_ADD.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Empty to let placement choose. A job shows the nodes that were chosen.
+    #[prost(string, tag = "2")]
+    pub primary: ::prost::alloc::string::String,
+    /// Only for mirror; unset to let placement choose.
+    #[prost(string, optional, tag = "3")]
+    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
+    /// diskless, file or mirror (also remote_raid1 and drbd).
+    #[prost(string, tag = "4")]
+    pub disk_template: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub disk_size_mib: u64,
+    #[prost(uint64, tag = "6")]
+    pub swap_size_mib: u64,
+    #[prost(uint64, tag = "7")]
+    pub memory_mib: u64,
+    #[prost(uint32, tag = "8")]
+    pub vcpus: u32,
+    #[prost(string, optional, tag = "9")]
+    pub ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "10")]
+    pub os: ::prost::alloc::string::String,
+    #[prost(bool, tag = "11")]
+    pub no_start: bool,
+    /// Set for an import.
+    #[prost(message, optional, tag = "12")]
+    pub source: ::core::option::Option<ImportSource>,
+    /// Copies are brought in sync later, while the guest computes.
+    #[prost(bool, tag = "13")]
+    pub no_wait_for_sync: bool,
+    /// The network that it is in. With it, `ip` may be `pool`: the first address of it that nobody has.
+    #[prost(string, optional, tag = "20")]
+    pub network: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "21")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// disk_size_mib, swap_size_mib, memory_mib, vcpus, ip and network are short for values of the fields below. Both forms for
+    /// one value are an error. In an import, each disk and NIC overrides the exported one at its index.
+    #[prost(message, repeated, tag = "30")]
+    pub disks: ::prost::alloc::vec::Vec<DeviceSettings>,
+    /// Empty for one default NIC.
+    #[prost(message, repeated, tag = "31")]
+    pub nics: ::prost::alloc::vec::Vec<DeviceSettings>,
+    #[prost(bool, tag = "32")]
+    pub no_nics: bool,
+    #[prost(map = "string, string", tag = "33")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "34")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "35")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Accepts a variant that the OS definition does not list.
+    #[prost(bool, tag = "36")]
+    pub force_variant: bool,
+    /// Turns violations of the instance policy into warnings.
+    #[prost(bool, tag = "37")]
+    pub ignore_ipolicy: bool,
+    /// Leaves the disks empty and the instance down.
+    #[prost(bool, tag = "38")]
+    pub no_install: bool,
+    /// Stored, but shown only to the scripts of the OS definition. Jobs show <redacted> for each value.
+    #[prost(map = "string, string", tag = "39")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The same, but not stored: the job fails if the master changes before the installation.
+    #[prost(map = "string, string", tag = "40")]
+    pub os_params_secret: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, optional, tag = "41")]
+    pub cloud_init: ::core::option::Option<CloudInitChange>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// The storage pool of the disks that name none; by default that of the template.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+    /// Set for a clone. An empty disk_template then stands for the source's template and pools, and os must be empty.
+    #[prost(message, optional, tag = "52")]
+    pub clone_of: ::core::option::Option<CloneSource>,
+    /// Default: that of its source, else the only one in which a confined caller is an operator, else "default".
+    #[prost(string, optional, tag = "53")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in InstanceModify.
+    #[prost(string, tag = "54")]
+    pub notes: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CloneSource {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// By default, the instance as it is when the job runs.
+    #[prost(string, optional, tag = "2")]
+    pub snapshot: ::core::option::Option<::prost::alloc::string::String>,
+    /// A NIC stays in its network, and gets a new address from it if it had one. The tags are copied. InstanceAdd can name
+    /// others, and these fields leave them out.
+    #[prost(bool, tag = "3")]
+    pub omit_network: bool,
+    #[prost(bool, tag = "4")]
+    pub omit_ip: bool,
+    #[prost(bool, tag = "5")]
+    pub omit_tags: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportSource {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// The exported instance's name on that node, the export's uuid, or the absolute path of a directory.
+    #[prost(string, tag = "2")]
+    pub export: ::prost::alloc::string::String,
+    /// The exported network, IP address and tags are restored, unless InstanceAdd names others or these fields leave them out.
+    #[prost(bool, tag = "3")]
+    pub omit_network: bool,
+    #[prost(bool, tag = "4")]
+    pub omit_ip: bool,
+    #[prost(bool, tag = "5")]
+    pub omit_tags: bool,
+    /// By default the newest export.
+    #[prost(uint32, optional, tag = "6")]
+    pub generation: ::core::option::Option<u32>,
+    /// Copies the dumps of a Ganeti export as disk images, without the import script of the OS definition.
+    #[prost(bool, tag = "7")]
+    pub raw: bool,
+}
+/// OP_INSTANCE_MULTI_ALLOC: its commit submits a job for each instance.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceMultiAlloc {
+    /// 1 to 100.
+    #[prost(message, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<InstanceAdd>,
+}
+/// OP_BACKUP_EXPORT.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupExport {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub no_shutdown: bool,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+    /// Any of the following adds a generation instead of replacing the plain export.
+    /// Stores only the changes since the last generation, and implies no_shutdown.
+    #[prost(bool, tag = "11")]
+    pub incremental: bool,
+    /// Keeps so many of the generations that have no schedule.
+    #[prost(uint32, optional, tag = "12")]
+    pub keep: ::core::option::Option<u32>,
+    /// The schedule to which the generation belongs, and whose retention applies. Implies incremental.
+    #[prost(string, optional, tag = "13")]
+    pub schedule: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_BACKUP_REMOVE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupRemove {
+    /// The exported instance's name; the instance may be gone.
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The node that stores the export.
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// Removes this generation instead of the plain export.
+    #[prost(uint32, optional, tag = "3")]
+    pub generation: ::core::option::Option<u32>,
+    /// Removes the plain export and all generations.
+    #[prost(bool, tag = "4")]
+    pub all: bool,
+    /// Chooses among the exports of several instances that had the name: this one, or with `all` those of its owner.
+    #[prost(string, optional, tag = "5")]
+    pub uuid: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_INSTANCE_START.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceStart {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub force: bool,
+    /// For this start only.
+    #[prost(map = "string, string", tag = "3")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "4")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Set by the master for an automatic restart, which is refused if the instance was shut down or has moved since.
+    #[prost(uint64, optional, tag = "5")]
+    pub restart_generation: ::core::option::Option<u64>,
+}
+/// OP_INSTANCE_SHUTDOWN.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceShutdown {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "2")]
+    pub timeout_s: ::core::option::Option<u32>,
+    /// The operator has made sure that the primary, which is marked offline, runs the guest no more.
+    #[prost(bool, tag = "3")]
+    pub fenced: bool,
+    /// Accepts an instance that is marked offline.
+    #[prost(bool, tag = "4")]
+    pub force: bool,
+}
+/// OP_INSTANCE_MODIFY. What is absent stays.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceModify {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(uint64, optional, tag = "2")]
+    pub memory_mib: ::core::option::Option<u64>,
+    #[prost(uint32, optional, tag = "3")]
+    pub vcpus: ::core::option::Option<u32>,
+    /// `none` takes the address away; `pool` is the first of the network that nobody has.
+    #[prost(string, optional, tag = "4")]
+    pub ip: ::core::option::Option<::prost::alloc::string::String>,
+    /// `none` takes it out of its network, and its address away. To be named with each new address of an instance of a network.
+    #[prost(string, optional, tag = "20")]
+    pub network: ::core::option::Option<::prost::alloc::string::String>,
+    /// Applied in order. memory_mib, vcpus, ip and network are short for maxmem, vcpus and a change of NIC 0.
+    #[prost(message, repeated, tag = "30")]
+    pub disks: ::prost::alloc::vec::Vec<DeviceChange>,
+    #[prost(message, repeated, tag = "31")]
+    pub nics: ::prost::alloc::vec::Vec<DeviceChange>,
+    /// Nothing is reinstalled.
+    #[prost(string, optional, tag = "32")]
+    pub os: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(map = "string, string", tag = "33")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "34")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "35")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Accepts a variant that the OS definition does not list.
+    #[prost(bool, tag = "36")]
+    pub force_variant: bool,
+    /// Turns violations of the instance policy into warnings.
+    #[prost(bool, tag = "37")]
+    pub ignore_ipolicy: bool,
+    /// Converts all disks between file and mirror; for the latter, placement chooses the secondary node unless it is set.
+    #[prost(string, optional, tag = "38")]
+    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "39")]
+    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "40")]
+    pub no_wait_for_sync: bool,
+    /// An instance that is marked offline is down and cannot be started.
+    #[prost(bool, optional, tag = "41")]
+    pub offline: ::core::option::Option<bool>,
+    /// As in InstanceAdd.
+    #[prost(map = "string, string", tag = "42")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, optional, tag = "43")]
+    pub cloud_init: ::core::option::Option<CloudInitChange>,
+    /// The changes of devices that a running guest gets at once. Empty: additions and removals, where possible. if-possible:
+    /// changes of NICs too. required: the same, and the job fails if one is not possible. never: none.
+    #[prost(string, tag = "44")]
+    pub hotplug: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// Moves all disks to this storage pool.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+    /// Moves it to this project, with its snapshots and backups. It needs the role admin.
+    #[prost(string, optional, tag = "52")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+    /// Replaces its notes: plain text of at most 4,096 bytes. An empty text removes them.
+    #[prost(string, optional, tag = "53")]
+    pub notes: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_INSTANCE_FAILOVER.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceFailover {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub ignore_consistency: bool,
+    /// The operator has made sure that the old primary, which is marked offline, runs the guest no more.
+    #[prost(bool, tag = "3")]
+    pub fenced: bool,
+    /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
+    #[prost(string, optional, tag = "4")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+    /// Set by the master for an automatic recovery: the instance must be up with this generation on a lost node.
+    #[prost(uint64, optional, tag = "11")]
+    pub recover_generation: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_REMOVE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceRemove {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+}
+/// OP_INSTANCE_ADD_MDDRBD.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MirrorAdd {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// An index, a name or a UUID.
+    #[prost(string, tag = "2")]
+    pub disk: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_REMOVE_MDDRBD.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MirrorRemove {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub disk: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub disk_id: u32,
+}
+/// OP_INSTANCE_REPLACE_DISKS.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisksReplace {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Default: the current secondary.
+    #[prost(string, optional, tag = "2")]
+    pub new_secondary: ::core::option::Option<::prost::alloc::string::String>,
+    /// The primary's files are made anew, from the copies, instead of the copies.
+    #[prost(bool, tag = "3")]
+    pub on_primary: bool,
+    /// Repairs only the replicas that are not in sync. A master before 0.3.0 ignores this, and replaces all.
+    #[prost(bool, tag = "4")]
+    pub auto: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterModify {
+    /// What is unspecified stays.
+    #[prost(message, optional, tag = "1")]
+    pub hooks: ::core::option::Option<HookPolicy>,
+    /// Sets hook_on_error back to its default.
+    #[prost(bool, tag = "2")]
+    pub on_error_default: bool,
+    /// Short for the hypervisor parameter accel: auto, kvm or tcg.
+    #[prost(string, optional, tag = "3")]
+    pub accel: ::core::option::Option<::prost::alloc::string::String>,
+    /// Short for the NIC parameters mode and link: none, user or bridge:NAME.
+    #[prost(string, optional, tag = "4")]
+    pub nic: ::core::option::Option<::prost::alloc::string::String>,
+    /// A program that makes sure that a node is off, run on the master as COMMAND NODE ADDRESS; empty for none.
+    #[prost(string, optional, tag = "5")]
+    pub fence_command: ::core::option::Option<::prost::alloc::string::String>,
+    /// Jobs that had not begun when the master stopped go on only if none was away for longer; 0 for any time.
+    #[prost(uint64, optional, tag = "6")]
+    pub resume_limit_ms: ::core::option::Option<u64>,
+    /// The network device that has the master address, and the address: IP or IP/PREFIX; empty for none.
+    #[prost(string, optional, tag = "7")]
+    pub master_netdev: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "8")]
+    pub master_ip: ::core::option::Option<::prost::alloc::string::String>,
+    /// Command lines that admins may run on nodes: an absolute program and its arguments, one blank between, * for any one.
+    #[prost(string, repeated, tag = "30")]
+    pub allow_commands: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "31")]
+    pub disallow_commands: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Absolute paths of files that admins may copy to nodes.
+    #[prost(string, repeated, tag = "32")]
+    pub allow_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "33")]
+    pub disallow_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Rows of hook_policy: what differs in single directories.
+    #[prost(message, repeated, tag = "20")]
+    pub hook_policy: ::prost::alloc::vec::Vec<HookPolicyRow>,
+    #[prost(message, optional, tag = "40")]
+    pub defaults: ::core::option::Option<DefaultsChange>,
+    /// Selects Ganeti's meaning where it conflicts with that of earlier releases.
+    #[prost(bool, optional, tag = "41")]
+    pub ganeti_compat: ::core::option::Option<bool>,
+    /// Directories on the nodes below which hypervisor parameters may name files.
+    #[prost(string, repeated, tag = "42")]
+    pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "43")]
+    pub disallow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A change of what holds in one directory of hooks.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HookPolicyRow {
+    /// For example instance-add-pre.d.
+    #[prost(string, tag = "1")]
+    pub directory: ::prost::alloc::string::String,
+    /// What was set before is gone.
+    #[prost(bool, tag = "2")]
+    pub reset: bool,
+    /// What is set; the rest stays. Without master_required and timeout_max_ms, which are the cluster's.
+    #[prost(message, optional, tag = "3")]
+    pub set: ::core::option::Option<HookPolicy>,
+}
+/// All instances must be gone, and all nodes but the master.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterDestroy {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, optional, tag = "2")]
+    pub offline: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "3")]
+    pub drained: ::core::option::Option<bool>,
+    /// Admins only: the certificate authority's key goes with the office.
+    #[prost(bool, optional, tag = "6")]
+    pub master_candidate: ::core::option::Option<bool>,
+    #[prost(string, optional, tag = "4")]
+    pub primary_ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub secondary_ip: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Renews the certificates of the nodes named, or of all.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CertificatesRenew {
+    #[prost(string, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Also replaces the CA and the master key; for all nodes only.
+    #[prost(bool, tag = "2")]
+    pub new_ca: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClientCertificateSign {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// reader, operator or admin.
+    #[prost(string, tag = "2")]
+    pub role: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "3")]
+    pub csr_der: ::prost::alloc::vec::Vec<u8>,
+    /// It may ask for people who have logged in to it, each with the lower of both roles.
+    #[prost(bool, tag = "4")]
+    pub gateway: bool,
+    /// The project in which it has its role; unset for the whole cluster.
+    #[prost(string, optional, tag = "5")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClientCertificateRevoke {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_JOB_REPAIR: does what the job's undo could not, where it is still wanted, and frees the locks of a blocked job.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobRepair {
+    #[prost(uint64, tag = "1")]
+    pub job: u64,
+}
+/// OP_INSTANCE_REBOOT.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceReboot {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// soft, hard or full; empty for soft.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+}
+/// OP_INSTANCE_REINSTALL. What the disks hold is gone.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceReinstall {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Default: its own.
+    #[prost(string, optional, tag = "2")]
+    pub os: ::core::option::Option<::prost::alloc::string::String>,
+    /// For dry runs only: checks an instance that is up as if it had been shut down first.
+    #[prost(bool, tag = "3")]
+    pub after_shutdown: bool,
+    /// Stored with the instance.
+    #[prost(map = "string, string", tag = "4")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(bool, tag = "5")]
+    pub force_variant: bool,
+    /// As in InstanceAdd.
+    #[prost(map = "string, string", tag = "6")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "7")]
+    pub os_params_secret: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(message, optional, tag = "8")]
+    pub cloud_init: ::core::option::Option<CloudInitChange>,
+}
+/// OP_INSTANCE_RENAME.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceRename {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub new_name: ::prost::alloc::string::String,
+}
+/// OP_INSTANCE_GROW_DISK.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskGrow {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// An index, a name or a UUID.
+    #[prost(string, tag = "2")]
+    pub disk: ::prost::alloc::string::String,
+    /// By so many MiB.
+    #[prost(uint64, tag = "3")]
+    pub by_mib: u64,
+    /// by_mib is the new size.
+    #[prost(bool, tag = "4")]
+    pub absolute: bool,
+    #[prost(bool, tag = "5")]
+    pub ignore_ipolicy: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_MIGRATE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceMigrate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
+    #[prost(string, optional, tag = "2")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// Migrates a guest to a node that lacks some of its CPU features.
+    #[prost(bool, tag = "3")]
+    pub ignore_cpu_mismatch: bool,
+    /// Fails over an instance that cannot be migrated.
+    #[prost(bool, tag = "4")]
+    pub allow_failover: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies all disks into this storage pool.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "52")]
+    pub copy_disks: bool,
+}
+/// OP_INSTANCE_MIRRORS_SETTLE: the configuration follows what the instance's mirrors do.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MirrorsSettle {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+}
+/// OP_INSTANCE_MIRRORS_SYNC: copies that miss writes are brought in sync again.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MirrorsSync {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+}
+/// OP_GROUP_ADD: a group of nodes, still without any.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// preferred, last_resort or unallocable; empty for preferred.
+    #[prost(string, tag = "2")]
+    pub alloc_policy: ::prost::alloc::string::String,
+    /// As in DefaultsChange.
+    #[prost(map = "string, string", tag = "3")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// OP_GROUP_MODIFY. What is absent stays.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub alloc_policy: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in DefaultsChange.
+    #[prost(map = "string, string", tag = "3")]
+    pub ipolicy: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// OP_GROUP_REMOVE. It has no nodes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_GROUP_RENAME.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupRename {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub new_name: ::prost::alloc::string::String,
+}
+/// OP_GROUP_ASSIGN_NODES: nodes go to another group.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupAssignNodes {
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_NETWORK_ADD.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// For example 198.51.100.0/24; from /16 to /30.
+    #[prost(string, tag = "2")]
+    pub subnet: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub gateway: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub subnet6: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub gateway6: ::core::option::Option<::prost::alloc::string::String>,
+    /// The first three octets of its instances' MAC addresses, for example aa:00:55.
+    #[prost(string, optional, tag = "6")]
+    pub mac_prefix: ::core::option::Option<::prost::alloc::string::String>,
+    /// Addresses that no instance gets.
+    #[prost(string, repeated, tag = "7")]
+    pub reserved: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "8")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The addresses of the name servers that cloud-init configures.
+    #[prost(string, repeated, tag = "9")]
+    pub dns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_NETWORK_REMOVE. Nothing uses it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_NETWORK_RENAME.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkRename {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub new_name: ::prost::alloc::string::String,
+}
+/// OP_NETWORK_MODIFY. What is absent stays; `none` takes it away.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub gateway: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub subnet6: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub gateway6: ::core::option::Option<::prost::alloc::string::String>,
+    /// Of instances that come into it from now on.
+    #[prost(string, optional, tag = "5")]
+    pub mac_prefix: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "6")]
+    pub reserve: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "7")]
+    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "8")]
+    pub dns: ::core::option::Option<TextList>,
+}
+/// OP_NETWORK_CONNECT: instances on the group's nodes can be in the network.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkConnect {
+    #[prost(string, tag = "1")]
+    pub network: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// bridged or routed.
+    #[prost(string, tag = "3")]
+    pub mode: ::prost::alloc::string::String,
+    /// A bridge on each node of the group, or a routing table (empty for the main one).
+    #[prost(string, tag = "4")]
+    pub link: ::prost::alloc::string::String,
+    /// As the NIC parameter; only for bridged.
+    #[prost(string, tag = "5")]
+    pub vlan: ::prost::alloc::string::String,
+}
+/// OP_NETWORK_DISCONNECT. No instance on the group's nodes is in the network.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkDisconnect {
+    #[prost(string, tag = "1")]
+    pub network: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+}
+/// OP_TAGS_SET: adds tags.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TagsSet {
+    #[prost(message, optional, tag = "1")]
+    pub object: ::core::option::Option<TagObject>,
+    #[prost(string, repeated, tag = "2")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_TAGS_DEL: takes tags away; each must be there.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TagsDel {
+    #[prost(message, optional, tag = "1")]
+    pub object: ::core::option::Option<TagObject>,
+    #[prost(string, repeated, tag = "2")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_NODE_MIGRATE: its commit asks for a job for each instance whose primary the node is.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeMigrate {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// What can't leave stays, and is told; else nothing leaves then.
+    #[prost(bool, tag = "2")]
+    pub ignore_unmovable: bool,
+    #[prost(bool, tag = "3")]
+    pub ignore_cpu_mismatch: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "51")]
+    pub copy_disks: bool,
+}
+/// OP_NODE_EVACUATE: its commit asks for a job or two for each instance that leaves the node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeEvacuate {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// all, primaries or secondaries; empty for all.
+    #[prost(string, tag = "2")]
+    pub which: ::prost::alloc::string::String,
+    /// Gets the copies; by default placement chooses a node of the same group for each instance.
+    #[prost(string, optional, tag = "3")]
+    pub new_secondary: ::core::option::Option<::prost::alloc::string::String>,
+    /// Of all failovers.
+    #[prost(bool, tag = "4")]
+    pub ignore_consistency: bool,
+    #[prost(bool, tag = "5")]
+    pub fenced: bool,
+    /// What can't leave stays, and is told; else nothing leaves then.
+    #[prost(bool, tag = "6")]
+    pub ignore_unmovable: bool,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "51")]
+    pub copy_disks: bool,
+}
+/// OP_INSTANCE_MOVE: the instance is down while its disks are copied.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceMove {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Empty to let placement choose.
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// Seconds for a clean shutdown before it is forced; default 120.
+    #[prost(uint32, optional, tag = "10")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+    /// Copies all disks into this storage pool.
+    #[prost(string, optional, tag = "51")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_INSTANCE_RECREATE_DISKS: new, empty disks in the place of lost ones.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisksRecreate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Indexes, names or UUIDs; empty for all.
+    #[prost(string, repeated, tag = "2")]
+    pub disks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The primary afterwards, and the secondary; empty where they stay.
+    #[prost(string, repeated, tag = "3")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_CLUSTER_RENAME.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterRename {
+    #[prost(string, tag = "1")]
+    pub new_name: ::prost::alloc::string::String,
+}
+/// OP_CLUSTER_VERIFY: the site's own checks, which are its scripts; the rest of a verification is QueryService.Verify.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterVerify {}
+/// OP_OS_MODIFY: changes the defaults for the instances of an OS definition or variant.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OsModify {
+    #[prost(string, tag = "1")]
+    pub os: ::prost::alloc::string::String,
+    #[prost(map = "string, string", tag = "2")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "3")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// As in InstanceAdd.
+    #[prost(map = "string, string", tag = "4")]
+    pub os_params_private: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// OP_OS_ADD: turns an upload into an image. node, upload and content come from ImageService.UploadImage.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OsAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// A UUID.
+    #[prost(string, tag = "3")]
+    pub upload: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub content: ::core::option::Option<ImageContent>,
+    /// The digest of the file as it was sent, before it was unpacked or converted.
+    #[prost(string, optional, tag = "5")]
+    pub source_sha256: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_OS_REMOVE: removes an uploaded image. Instances that were installed from it are not affected.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OsRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_NODE_RECOVER.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRecover {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_NODE_FENCE. The master submits it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeFence {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_NODE_REJOIN. The master submits it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRejoin {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub ends_probation: bool,
+}
+/// OP_NODE_MAINTENANCE.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeMaintenance {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub on: bool,
+    /// Leaves running instances that cannot be moved.
+    #[prost(bool, tag = "3")]
+    pub ignore_unmovable: bool,
+    /// Submits no jobs to move instances.
+    #[prost(bool, tag = "4")]
+    pub keep_instances: bool,
+    /// Copies unmirrored local disks to the new node.
+    #[prost(bool, tag = "5")]
+    pub copy_disks: bool,
+}
+/// OP_NODE_ROLL. The previous job of a roll submits it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeRoll {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The UUID of its chain of jobs.
+    #[prost(string, tag = "2")]
+    pub chain: ::prost::alloc::string::String,
+}
+/// OP_CLUSTER_ROLL.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterRoll {
+    /// start, resume, skip or abort.
+    #[prost(string, tag = "1")]
+    pub action: ::prost::alloc::string::String,
+    /// In order. Empty for all online nodes, with the master last.
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Fails unless each host reboots.
+    #[prost(bool, tag = "3")]
+    pub expect_reboot: bool,
+    /// Runs the scripts even though instances that cannot be moved run on the node.
+    #[prost(bool, tag = "4")]
+    pub ignore_unmovable: bool,
+    /// The limit of each wait; default 1800.
+    #[prost(uint32, optional, tag = "5")]
+    pub timeout_s: ::core::option::Option<u32>,
+}
+/// OP_INSTANCE_SNAPSHOT
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotCreate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// By default the time in UTC.
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_INSTANCE_ROLLBACK: the instance must be down.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotRollback {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// May be omitted if the instance has only one snapshot.
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_SNAPSHOT_REMOVE
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotRemove {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// May be omitted if the instance has only one snapshot.
+    #[prost(string, optional, tag = "2")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_BACKUP_VERIFY
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupVerify {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    /// By default all generations, and the plain export.
+    #[prost(uint32, optional, tag = "3")]
+    pub generation: ::core::option::Option<u32>,
+}
+/// Unset fields keep their value or their default.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleSettings {
+    /// The node that stores the generations. A new schedule needs one.
+    #[prost(string, optional, tag = "1")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// HH:MM or HH:MM:SS in UTC, by default 02:00.
+    #[prost(string, optional, tag = "2")]
+    pub at: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    pub instances: ::core::option::Option<TextList>,
+    /// Also selects the instances that have any of these.
+    #[prost(message, optional, tag = "4")]
+    pub tags: ::core::option::Option<TextList>,
+    /// By default 7.
+    #[prost(uint32, optional, tag = "5")]
+    pub keep_daily: ::core::option::Option<u32>,
+    /// By default 4.
+    #[prost(uint32, optional, tag = "6")]
+    pub keep_weekly: ::core::option::Option<u32>,
+    /// Most jobs at a time, by default 2.
+    #[prost(uint32, optional, tag = "7")]
+    pub parallel: ::core::option::Option<u32>,
+    /// A backup is missed once it has been due for so long, by default 6 h.
+    #[prost(uint64, optional, tag = "8")]
+    pub window_ms: ::core::option::Option<u64>,
+}
+/// OP_BACKUP_SCHEDULE_ADD
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<ScheduleSettings>,
+}
+/// OP_BACKUP_SCHEDULE_MODIFY
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<ScheduleSettings>,
+}
+/// OP_BACKUP_SCHEDULE_REMOVE
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// Takes over the defaults, groups, networks, pools and tags of a Ganeti cluster, and reserves its addresses. May be repeated.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiClusterImport {
+    /// Any node that is also in the Ganeti cluster; by default the master.
+    #[prost(string, optional, tag = "1")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Takes over an instance of Ganeti, with its disks in place.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiInstanceImport {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Keeps the guest running, or else fails.
+    #[prost(bool, tag = "2")]
+    pub live: bool,
+    /// Limit of a clean shutdown; default 120.
+    #[prost(uint32, optional, tag = "3")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+}
+/// Returns an imported instance to Ganeti, with a reboot.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiGiveBack {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Limit of a clean shutdown; default 120.
+    #[prost(uint32, optional, tag = "2")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+}
+/// Closes the way back, and deletes the links and volumes that only Ganeti would use.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GanetiFinish {
+    /// Empty for all, which also ends the move.
+    #[prost(string, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Ends the move without asking Ganeti, and deletes nothing.
+    #[prost(bool, tag = "2")]
+    pub abandon: bool,
+}
+/// OP_CLUSTER_RECONCILE: adopts the differences that WatcherService.CompareWithNodes reports as adoptable.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterReconcile {
+    /// Empty for all instances, and the backups.
+    #[prost(string, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For one instance: the node, or the volumes, whose data it keeps.
+    #[prost(string, repeated, tag = "2")]
+    pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_CLUSTER_BALANCE. Like the next two, it is a workflow: its job ends after its child_jobs, succeeds if
+/// they all do, and passes a cancel on to them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterBalance {
+    /// As PlanBalance returned them.
+    #[prost(message, repeated, tag = "1")]
+    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
+}
+/// OP_NODE_FAILOVER: an InstanceFailover with these options for each primary instance.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeFailover {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub ignore_consistency: bool,
+    #[prost(bool, tag = "3")]
+    pub fenced: bool,
+    #[prost(uint32, optional, tag = "4")]
+    pub shutdown_timeout_s: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "50")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_REBUILD: dry runs, a shutdown if the instance is up, the reinstallation, and a start.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceRebuild {
+    /// Its after_shutdown has no effect.
+    #[prost(message, optional, tag = "1")]
+    pub reinstall: ::core::option::Option<InstanceReinstall>,
+    #[prost(bool, tag = "2")]
+    pub start: bool,
+}
+/// OP_INSTANCE_APPLY: a workflow that makes an instance match a description. It waits for earlier ones of the same instance,
+/// and asks the pre hooks of all its steps before the first change. Its result has the instance's "uuid", unless it is absent.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceApply {
+    #[prost(message, optional, tag = "1")]
+    pub description: ::core::option::Option<InstanceDescription>,
+    /// Removes the instance, if it exists. Of the description, only the name and the project count.
+    #[prost(bool, tag = "2")]
+    pub absent: bool,
+    /// Without it, a change waits for the next start if it can, and is otherwise refused with "restart_required".
+    #[prost(bool, tag = "3")]
+    pub allow_restart: bool,
+    /// Without it, the removal of a disk and a change of the OS are refused with "data_loss".
+    #[prost(bool, tag = "4")]
+    pub allow_data_loss: bool,
+    /// The present name, if the description has a new one.
+    #[prost(string, optional, tag = "5")]
+    pub rename_from: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The desired state of an instance; see docs/desired-state.md. Whatever is unset, including the keys that a map or a device
+/// omits, is neither compared nor changed, and gets its default in a new instance.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InstanceDescription {
+    /// In full: a short name is not expanded.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+    /// An image or an OS definition. A new instance needs one, or "none". A change reinstalls the instance.
+    #[prost(string, optional, tag = "3")]
+    pub os: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
+    /// The primary node.
+    #[prost(string, optional, tag = "5")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// A size such as 2G; without a unit, MiB.
+    #[prost(string, optional, tag = "6")]
+    pub memory: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, optional, tag = "7")]
+    pub vcpus: ::core::option::Option<u32>,
+    /// The admin state. A new instance is started by default.
+    #[prost(bool, optional, tag = "8")]
+    pub running: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "9")]
+    pub protected: ::core::option::Option<bool>,
+    /// All disks, in order, with the keys size, name, pool and mode.
+    #[prost(message, optional, tag = "10")]
+    pub disks: ::core::option::Option<DeviceList>,
+    /// All NICs, in order, with the keys network, ip, mac, name and the NIC parameters. ip=pool matches any address.
+    #[prost(message, optional, tag = "11")]
+    pub nics: ::core::option::Option<DeviceList>,
+    /// The value "default" removes an override. be_params takes none of maxmem, vcpus and protected.
+    #[prost(map = "string, string", tag = "12")]
+    pub hv_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "13")]
+    pub be_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "14")]
+    pub os_params: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// All tags, in any order.
+    #[prost(message, optional, tag = "15")]
+    pub tags: ::core::option::Option<TextList>,
+    #[prost(message, optional, tag = "16")]
+    pub ssh_keys: ::core::option::Option<TextList>,
+    /// Jobs and differences do not show it.
+    #[prost(string, optional, tag = "17")]
+    pub user_data: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "18")]
+    pub notes: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeviceList {
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<DeviceSettings>,
+}
+/// OP_NETWORK_APPLY: as InstanceApply, for a network.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NetworkApply {
+    #[prost(message, optional, tag = "1")]
+    pub description: ::core::option::Option<NetworkDescription>,
+    /// Disconnects and removes the network, if it exists.
+    #[prost(bool, tag = "2")]
+    pub absent: bool,
+    #[prost(string, optional, tag = "3")]
+    pub rename_from: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The desired state of a network. Whatever is unset is neither compared nor changed.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NetworkDescription {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// A new network needs one. A change is refused with "immutable".
+    #[prost(string, optional, tag = "2")]
+    pub subnet: ::core::option::Option<::prost::alloc::string::String>,
+    /// For these four, "none" stands for no value.
+    #[prost(string, optional, tag = "3")]
+    pub gateway: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub subnet6: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub gateway6: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub mac_prefix: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "7")]
+    pub dns: ::core::option::Option<TextList>,
+    #[prost(message, optional, tag = "8")]
+    pub reserved: ::core::option::Option<TextList>,
+    #[prost(message, optional, tag = "9")]
+    pub tags: ::core::option::Option<TextList>,
+    /// All connections to node groups, in any order, with the keys group, mode (default: bridged), link and vlan.
+    #[prost(message, optional, tag = "10")]
+    pub connections: ::core::option::Option<DeviceList>,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum JobEnding {
+    Unspecified = 0,
+    Success = 1,
+    Error = 2,
+    Canceled = 3,
+}
+impl JobEnding {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "JOB_ENDING_UNSPECIFIED",
+            Self::Success => "JOB_ENDING_SUCCESS",
+            Self::Error => "JOB_ENDING_ERROR",
+            Self::Canceled => "JOB_ENDING_CANCELED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "JOB_ENDING_UNSPECIFIED" => Some(Self::Unspecified),
+            "JOB_ENDING_SUCCESS" => Some(Self::Success),
+            "JOB_ENDING_ERROR" => Some(Self::Error),
+            "JOB_ENDING_CANCELED" => Some(Self::Canceled),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod operation_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Clients built on gRPC's C core (Python, Ruby, C++) must set `grpc.default_authority` on the master's unix socket.
+    #[derive(Debug, Clone)]
+    pub struct OperationServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl OperationServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> OperationServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> OperationServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            OperationServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Submits an operation; when this answers, the job is durable.
+        pub async fn submit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SubmitRequest>,
+        ) -> std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.OperationService/Submit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.OperationService", "Submit"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod operation_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with OperationServiceServer.
+    pub trait OperationService: std::marker::Send + std::marker::Sync + 'static {
+        /// Submits an operation; when this answers, the job is durable.
+        fn submit(
+            &self,
+            request: tonic::Request<super::SubmitRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>> + std::marker::Send;
+    }
+    /// Clients built on gRPC's C core (Python, Ruby, C++) must set `grpc.default_authority` on the master's unix socket.
+    #[derive(Debug)]
+    pub struct OperationServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> OperationServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for OperationServiceServer<T>
+    where
+        T: OperationService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.OperationService/Submit" => {
+                    #[allow(non_camel_case_types)]
+                    struct SubmitSvc<T: OperationService>(pub Arc<T>);
+                    impl<
+                        T: OperationService,
+                    > tonic::server::UnaryService<super::SubmitRequest>
+                    for SubmitSvc<T> {
+                        type Response = super::SubmitResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SubmitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as OperationService>::submit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SubmitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for OperationServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.OperationService";
+    impl<T> tonic::server::NamedService for OperationServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
@@ -13183,2430 +14774,6 @@ pub mod node_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "muster.v1.NodeService";
     impl<T> tonic::server::NamedService for NodeServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// Memory and disk space in MiB, and vCPUs.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Amounts {
-    #[prost(uint64, tag = "1")]
-    pub memory_mib: u64,
-    #[prost(uint64, tag = "2")]
-    pub disk_mib: u64,
-    #[prost(uint64, tag = "3")]
-    pub vcpus: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PlanBalanceRequest {
-    /// Mends broken rules, and leaves the imbalance alone.
-    #[prost(bool, tag = "1")]
-    pub only_violations: bool,
-    /// The limit on disk space and memory sent.
-    #[prost(uint64, optional, tag = "2")]
-    pub max_copied_mib: ::core::option::Option<u64>,
-    #[prost(uint32, optional, tag = "3")]
-    pub max_steps: ::core::option::Option<u32>,
-    #[prost(string, optional, tag = "4")]
-    pub group: ::core::option::Option<::prost::alloc::string::String>,
-    /// The same state and seed give the same plan.
-    #[prost(uint64, tag = "5")]
-    pub seed: u64,
-    /// Asks for end_state.
-    #[prost(bool, tag = "6")]
-    pub with_end_state: bool,
-    /// Also evens out the measured CPU load.
-    #[prost(bool, tag = "7")]
-    pub weigh_load: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BalancePlan {
-    #[prost(message, repeated, tag = "1")]
-    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
-    /// The score of `hbal --ignore-dynu`, summed over the groups; lower is better.
-    #[prost(double, tag = "2")]
-    pub score_before: f64,
-    #[prost(double, tag = "3")]
-    pub score_after: f64,
-    #[prost(uint64, tag = "4")]
-    pub violations_before: u64,
-    #[prost(uint64, tag = "5")]
-    pub violations_after: u64,
-    /// The first 100 of the violations that remain.
-    #[prost(string, repeated, tag = "6")]
-    pub remaining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The cluster after the last step, in the text format.
-    #[prost(string, tag = "7")]
-    pub end_state: ::prost::alloc::string::String,
-    /// Why instance-place.d could not be asked, or keeps instances on their nodes, and which measurements are missing.
-    #[prost(string, repeated, tag = "8")]
-    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Set if the master has applied weigh_load. The scores then include the load.
-    #[prost(message, optional, tag = "9")]
-    pub peak_load: ::core::option::Option<PeakLoad>,
-}
-/// The CPU demand on the busiest node, as a share of its CPUs. It can exceed 1000.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PeakLoad {
-    #[prost(uint32, tag = "1")]
-    pub before_permille: u32,
-    #[prost(uint32, tag = "2")]
-    pub after_permille: u32,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BalanceStep {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// The primary node changes in a migration, and stays when the secondary is replaced.
-    #[prost(string, tag = "2")]
-    pub from_primary: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "3")]
-    pub from_secondary: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, tag = "4")]
-    pub primary: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "5")]
-    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(uint64, tag = "6")]
-    pub copied_mib: u64,
-    /// The steps of one batch may run at the same time. Batches run in order, from 0.
-    #[prost(uint32, tag = "7")]
-    pub batch: u32,
-}
-/// Unset fields come from the policy's standard instance, and else from the cluster's defaults.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetCapacityRequest {
-    /// Default: the most common one.
-    #[prost(string, optional, tag = "1")]
-    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(map = "string, string", tag = "2")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(uint64, optional, tag = "3")]
-    pub disk_mib: ::core::option::Option<u64>,
-    #[prost(string, repeated, tag = "4")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub group: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Capacity {
-    #[prost(string, tag = "1")]
-    pub disk_template: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub size: ::core::option::Option<Amounts>,
-    /// The number of such instances that fit, in all and by group.
-    #[prost(uint64, tag = "3")]
-    pub count: u64,
-    #[prost(map = "string, uint64", tag = "4")]
-    pub groups: ::std::collections::HashMap<::prost::alloc::string::String, u64>,
-    /// The count was cut off, and more may fit.
-    #[prost(bool, tag = "5")]
-    pub is_lower_bound: bool,
-    /// The causes that rule out nodes for one more, most frequent first.
-    #[prost(message, repeated, tag = "6")]
-    pub limits: ::prost::alloc::vec::Vec<CapacityLimit>,
-    /// The refusal of one more.
-    #[prost(string, tag = "7")]
-    pub explanation: ::prost::alloc::string::String,
-    /// Why instance-place.d could not be asked.
-    #[prost(string, repeated, tag = "8")]
-    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CapacityLimit {
-    /// For example memory, disk space, vCPUs or memory for N+1.
-    #[prost(string, tag = "1")]
-    pub cause: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "2")]
-    pub nodes: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExportStateRequest {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExportStateResponse {
-    #[prost(string, tag = "1")]
-    pub text: ::prost::alloc::string::String,
-}
-/// Generated client implementations.
-pub mod placement_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
-    #[derive(Debug, Clone)]
-    pub struct PlacementServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl PlacementServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> PlacementServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> PlacementServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            PlacementServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
-        pub async fn plan_balance(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PlanBalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.PlacementService/PlanBalance",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.PlacementService", "PlanBalance"));
-            self.inner.unary(req, path, codec).await
-        }
-        pub async fn get_capacity(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetCapacityRequest>,
-        ) -> std::result::Result<tonic::Response<super::Capacity>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.PlacementService/GetCapacity",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.PlacementService", "GetCapacity"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Writes the cluster in the text format of Ganeti's htools.
-        pub async fn export_state(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ExportStateRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExportStateResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.PlacementService/ExportState",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.PlacementService", "ExportState"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod placement_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
-    pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
-        /// Plans moves. The caller submits them as InstanceMigrate and DisksReplace, one batch after the other.
-        fn plan_balance(
-            &self,
-            request: tonic::Request<super::PlanBalanceRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::BalancePlan>, tonic::Status>> + std::marker::Send;
-        fn get_capacity(
-            &self,
-            request: tonic::Request<super::GetCapacityRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::Capacity>, tonic::Status>> + std::marker::Send;
-        /// Writes the cluster in the text format of Ganeti's htools.
-        fn export_state(
-            &self,
-            request: tonic::Request<super::ExportStateRequest>,
-        ) -> impl Future<Output = std::result::Result<
-            tonic::Response<super::ExportStateResponse>,
-            tonic::Status,
-        >> + std::marker::Send;
-    }
-    /// Reads the committed configuration and changes nothing. The master serves one call at a time.
-    #[derive(Debug)]
-    pub struct PlacementServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> PlacementServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for PlacementServiceServer<T>
-    where
-        T: PlacementService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.PlacementService/PlanBalance" => {
-                    #[allow(non_camel_case_types)]
-                    struct PlanBalanceSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::PlanBalanceRequest>
-                    for PlanBalanceSvc<T> {
-                        type Response = super::BalancePlan;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PlanBalanceRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::plan_balance(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PlanBalanceSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.PlacementService/GetCapacity" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetCapacitySvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::GetCapacityRequest>
-                    for GetCapacitySvc<T> {
-                        type Response = super::Capacity;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetCapacityRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::get_capacity(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetCapacitySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/muster.v1.PlacementService/ExportState" => {
-                    #[allow(non_camel_case_types)]
-                    struct ExportStateSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::ExportStateRequest>
-                    for ExportStateSvc<T> {
-                        type Response = super::ExportStateResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ExportStateRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::export_state(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ExportStateSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for PlacementServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.PlacementService";
-    impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SubmitRequest {
-    #[prost(message, optional, tag = "1")]
-    pub operation: ::core::option::Option<Operation>,
-    /// Why, at most 1 KiB; scripts see it as GANETI_JOB_REASON.
-    #[prost(string, tag = "2")]
-    pub reason: ::prost::alloc::string::String,
-    /// Locks, checks and pre scripts run; nothing is changed.
-    #[prost(bool, tag = "3")]
-    pub dry_run: bool,
-    /// Drawn by the client: if its user repeats the submission, the answer is the first job's id. The same ID with
-    /// another operation, dry_run, dependencies or precondition is refused with ALREADY_EXISTS.
-    #[prost(string, tag = "4")]
-    pub request_id: ::prost::alloc::string::String,
-    /// Jobs that must be over before this one starts; at most 100.
-    #[prost(message, repeated, tag = "5")]
-    pub depends: ::prost::alloc::vec::Vec<Dependency>,
-    /// -20 (first) to 19 (last) among the jobs that wait, also for locks.
-    #[prost(sint32, tag = "6")]
-    pub priority: i32,
-    /// The job whose script asks (GANETI_JOB_ID); 0 for none.
-    #[prost(uint64, tag = "7")]
-    pub parent_job: u64,
-    /// The caller will wait for the job's end: refused where that job would wait for the one whose script asks.
-    #[prost(bool, tag = "8")]
-    pub will_wait: bool,
-    /// Limits the disk copies of this job and of its children, in MiB/s. The cluster's limit applies if it is lower, or with 0.
-    #[prost(uint32, tag = "9")]
-    pub copy_bandwidth: u32,
-    /// Checked once the job has its locks. If it does not hold, the job is refused with the reason "conflict".
-    #[prost(message, optional, tag = "10")]
-    pub precondition: ::core::option::Option<Precondition>,
-}
-/// Expected properties of the instance or network on which an operation acts. Unset fields are not checked.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Precondition {
-    #[prost(string, optional, tag = "1")]
-    pub uuid: ::core::option::Option<::prost::alloc::string::String>,
-    /// As in InstanceInfo and NetworkInfo. With 0 the object must not exist, or the reason is "already_exists".
-    #[prost(uint32, optional, tag = "2")]
-    pub serial: ::core::option::Option<u32>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Dependency {
-    #[prost(uint64, tag = "1")]
-    pub job: u64,
-    /// success, error or canceled; empty for success.
-    #[prost(enumeration = "JobEnding", repeated, tag = "2")]
-    pub endings: ::prost::alloc::vec::Vec<i32>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SubmitResponse {
-    #[prost(uint64, tag = "1")]
-    pub job_id: u64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Operation {
-    #[prost(
-        oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110"
-    )]
-    pub operation: ::core::option::Option<operation::Operation>,
-}
-/// Nested message and enum types in `Operation`.
-pub mod operation {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Operation {
-        #[prost(message, tag = "1")]
-        ClusterInit(super::ClusterInit),
-        #[prost(message, tag = "2")]
-        MasterFailover(super::MasterFailover),
-        #[prost(message, tag = "3")]
-        NodeAdd(super::NodeAdd),
-        #[prost(message, tag = "4")]
-        NodeRemove(super::NodeRemove),
-        #[prost(message, tag = "5")]
-        InstanceAdd(super::InstanceAdd),
-        #[prost(message, tag = "6")]
-        BackupExport(super::BackupExport),
-        #[prost(message, tag = "7")]
-        InstanceStart(super::InstanceStart),
-        #[prost(message, tag = "8")]
-        InstanceShutdown(super::InstanceShutdown),
-        #[prost(message, tag = "9")]
-        InstanceModify(super::InstanceModify),
-        #[prost(message, tag = "10")]
-        InstanceFailover(super::InstanceFailover),
-        #[prost(message, tag = "11")]
-        InstanceRemove(super::InstanceRemove),
-        #[prost(message, tag = "12")]
-        MirrorAdd(super::MirrorAdd),
-        #[prost(message, tag = "13")]
-        MirrorRemove(super::MirrorRemove),
-        #[prost(message, tag = "14")]
-        DisksReplace(super::DisksReplace),
-        #[prost(message, tag = "15")]
-        ClusterModify(super::ClusterModify),
-        #[prost(message, tag = "16")]
-        ClusterDestroy(super::ClusterDestroy),
-        #[prost(message, tag = "17")]
-        NodeModify(super::NodeModify),
-        #[prost(message, tag = "18")]
-        CertificatesRenew(super::CertificatesRenew),
-        #[prost(message, tag = "19")]
-        ClientCertificateSign(super::ClientCertificateSign),
-        #[prost(message, tag = "20")]
-        ClientCertificateRevoke(super::ClientCertificateRevoke),
-        #[prost(message, tag = "21")]
-        JobRepair(super::JobRepair),
-        #[prost(message, tag = "22")]
-        InstanceReboot(super::InstanceReboot),
-        #[prost(message, tag = "23")]
-        InstanceReinstall(super::InstanceReinstall),
-        #[prost(message, tag = "24")]
-        InstanceRename(super::InstanceRename),
-        #[prost(message, tag = "25")]
-        DiskGrow(super::DiskGrow),
-        #[prost(message, tag = "26")]
-        InstanceMigrate(super::InstanceMigrate),
-        #[prost(message, tag = "27")]
-        MirrorsSettle(super::MirrorsSettle),
-        #[prost(message, tag = "28")]
-        MirrorsSync(super::MirrorsSync),
-        #[prost(message, tag = "40")]
-        GroupAdd(super::GroupAdd),
-        #[prost(message, tag = "41")]
-        GroupModify(super::GroupModify),
-        #[prost(message, tag = "42")]
-        GroupRemove(super::GroupRemove),
-        #[prost(message, tag = "43")]
-        GroupRename(super::GroupRename),
-        #[prost(message, tag = "44")]
-        GroupAssignNodes(super::GroupAssignNodes),
-        #[prost(message, tag = "45")]
-        NetworkAdd(super::NetworkAdd),
-        #[prost(message, tag = "46")]
-        NetworkRemove(super::NetworkRemove),
-        #[prost(message, tag = "47")]
-        NetworkModify(super::NetworkModify),
-        #[prost(message, tag = "48")]
-        NetworkConnect(super::NetworkConnect),
-        #[prost(message, tag = "49")]
-        NetworkDisconnect(super::NetworkDisconnect),
-        #[prost(message, tag = "50")]
-        TagsSet(super::TagsSet),
-        #[prost(message, tag = "51")]
-        TagsDel(super::TagsDel),
-        #[prost(message, tag = "89")]
-        InstanceMultiAlloc(super::InstanceMultiAlloc),
-        #[prost(message, tag = "60")]
-        NodeMigrate(super::NodeMigrate),
-        #[prost(message, tag = "61")]
-        NodeEvacuate(super::NodeEvacuate),
-        #[prost(message, tag = "62")]
-        InstanceMove(super::InstanceMove),
-        #[prost(message, tag = "63")]
-        DisksRecreate(super::DisksRecreate),
-        #[prost(message, tag = "64")]
-        ClusterRename(super::ClusterRename),
-        #[prost(message, tag = "65")]
-        ClusterVerify(super::ClusterVerify),
-        #[prost(message, tag = "66")]
-        BackupRemove(super::BackupRemove),
-        #[prost(message, tag = "67")]
-        NetworkRename(super::NetworkRename),
-        #[prost(message, tag = "68")]
-        OsModify(super::OsModify),
-        #[prost(message, tag = "69")]
-        OsAdd(super::OsAdd),
-        #[prost(message, tag = "70")]
-        OsRemove(super::OsRemove),
-        #[prost(message, tag = "71")]
-        NodeRecover(super::NodeRecover),
-        #[prost(message, tag = "72")]
-        NodeFence(super::NodeFence),
-        #[prost(message, tag = "73")]
-        NodeRejoin(super::NodeRejoin),
-        #[prost(message, tag = "74")]
-        NodeMaintenance(super::NodeMaintenance),
-        #[prost(message, tag = "75")]
-        NodeRoll(super::NodeRoll),
-        #[prost(message, tag = "76")]
-        ClusterRoll(super::ClusterRoll),
-        #[prost(message, tag = "77")]
-        StorageAdd(super::StorageAdd),
-        #[prost(message, tag = "78")]
-        StorageModify(super::StorageModify),
-        #[prost(message, tag = "79")]
-        StorageRemove(super::StorageRemove),
-        #[prost(message, tag = "80")]
-        DisksActivate(super::DisksActivate),
-        #[prost(message, tag = "81")]
-        DisksDeactivate(super::DisksDeactivate),
-        #[prost(message, tag = "82")]
-        SnapshotCreate(super::SnapshotCreate),
-        #[prost(message, tag = "83")]
-        SnapshotRollback(super::SnapshotRollback),
-        #[prost(message, tag = "84")]
-        SnapshotRemove(super::SnapshotRemove),
-        #[prost(message, tag = "85")]
-        BackupVerify(super::BackupVerify),
-        #[prost(message, tag = "86")]
-        ScheduleAdd(super::ScheduleAdd),
-        #[prost(message, tag = "87")]
-        ScheduleModify(super::ScheduleModify),
-        #[prost(message, tag = "88")]
-        ScheduleRemove(super::ScheduleRemove),
-        #[prost(message, tag = "91")]
-        GanetiClusterImport(super::GanetiClusterImport),
-        #[prost(message, tag = "92")]
-        GanetiInstanceImport(super::GanetiInstanceImport),
-        #[prost(message, tag = "93")]
-        GanetiGiveBack(super::GanetiGiveBack),
-        #[prost(message, tag = "94")]
-        GanetiFinish(super::GanetiFinish),
-        #[prost(message, tag = "95")]
-        ClusterReconcile(super::ClusterReconcile),
-        #[prost(message, tag = "96")]
-        ClusterBalance(super::ClusterBalance),
-        #[prost(message, tag = "97")]
-        NodeFailover(super::NodeFailover),
-        #[prost(message, tag = "98")]
-        InstanceRebuild(super::InstanceRebuild),
-        #[prost(message, tag = "100")]
-        ProjectAdd(super::ProjectAdd),
-        #[prost(message, tag = "101")]
-        ProjectModify(super::ProjectModify),
-        #[prost(message, tag = "102")]
-        ProjectRemove(super::ProjectRemove),
-        #[prost(message, tag = "103")]
-        GrantAdd(super::GrantAdd),
-        #[prost(message, tag = "104")]
-        GrantRemove(super::GrantRemove),
-        #[prost(message, tag = "105")]
-        UserAdd(super::UserAdd),
-        #[prost(message, tag = "106")]
-        UserModify(super::UserModify),
-        #[prost(message, tag = "107")]
-        UserRemove(super::UserRemove),
-        #[prost(message, tag = "108")]
-        TokenAdd(super::TokenAdd),
-        #[prost(message, tag = "109")]
-        TokenRemove(super::TokenRemove),
-        #[prost(message, tag = "110")]
-        OidcSet(super::OidcSet),
-    }
-}
-/// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DeviceSettings {
-    #[prost(map = "string, string", tag = "1")]
-    pub values: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DeviceChange {
-    /// add, modify or remove.
-    #[prost(string, tag = "1")]
-    pub action: ::prost::alloc::string::String,
-    /// An index, a name or a UUID; -1 or empty for the last device, or to add at the end.
-    #[prost(string, tag = "2")]
-    pub device: ::prost::alloc::string::String,
-    #[prost(map = "string, string", tag = "3")]
-    pub values: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-/// A change of the cluster's defaults.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DefaultsChange {
-    #[prost(map = "string, string", tag = "1")]
-    pub hv_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "2")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "3")]
-    pub nic_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "4")]
-    pub disk_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// By the option of gnt-cluster modify, without its hyphens in front: for example ipolicy-bounds-specs.
-    #[prost(map = "string, string", tag = "5")]
-    pub ipolicy: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Replaces the SSH keys that every cloud-init seed gets.
-    #[prost(message, optional, tag = "6")]
-    pub ssh_keys: ::core::option::Option<TextList>,
-    /// The limit of each disk copy and resync, in MiB/s; 0 for none.
-    #[prost(uint32, optional, tag = "7")]
-    pub copy_bandwidth: ::core::option::Option<u32>,
-}
-/// A list that replaces another one. Unset leaves that unchanged.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TextList {
-    #[prost(string, repeated, tag = "1")]
-    pub items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// A change of an instance's cloud-init seed. What is unset stays.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CloudInitChange {
-    /// Default for a new instance: true if its OS is an uploaded image, or if it or the cluster has SSH keys, or it has user data.
-    #[prost(bool, optional, tag = "1")]
-    pub enabled: ::core::option::Option<bool>,
-    /// At most 32 public keys in OpenSSH's format.
-    #[prost(message, optional, tag = "2")]
-    pub ssh_keys: ::core::option::Option<TextList>,
-    /// At most 64 KiB; empty for none. Jobs show <redacted> instead.
-    #[prost(string, optional, tag = "3")]
-    pub user_data: ::core::option::Option<::prost::alloc::string::String>,
-    /// Accepts user data that cloud-init would ignore, for another program that reads the seed.
-    #[prost(bool, tag = "4")]
-    pub any_user_data: bool,
-}
-/// Options for choosing and checking nodes; see docs/placement.md.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PlacementOptions {
-    /// hail for the built-in allocator, or the name of a program in the master's allocator_dir. Nodes that an operation needs and
-    /// does not name are chosen even without it. DisksReplace and DisksRecreate choose new nodes only with it.
-    #[prost(string, optional, tag = "1")]
-    pub allocator: ::core::option::Option<::prost::alloc::string::String>,
-    /// The group to choose from. Default: any for a new instance, and its own for an existing one.
-    #[prost(string, optional, tag = "2")]
-    pub group: ::core::option::Option<::prost::alloc::string::String>,
-    /// Turns every violation into a warning.
-    #[prost(bool, tag = "3")]
-    pub ignore_capacity: bool,
-    /// Turns violations of N+1, vCPU limits and tag rules into warnings.
-    #[prost(bool, tag = "4")]
-    pub ignore_soft_errors: bool,
-    /// Treats chosen nodes like named ones: where capacity is not enforced, a lack of room is only a warning.
-    #[prost(bool, tag = "5")]
-    pub best_effort: bool,
-    /// For migrations, failovers and DisksReplace: replaces the named node if it has no room or its hooks deny.
-    #[prost(bool, tag = "6")]
-    pub is_proposal: bool,
-}
-/// OP_INIT_CLUSTER. Only on the local socket of a master without a cluster.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ClusterInit {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// fake or qemu; empty for qemu.
-    #[prost(string, tag = "2")]
-    pub hypervisor: ::prost::alloc::string::String,
-    /// Of the interface to hook scripts: 1 or 2. Default: 1.
-    #[prost(uint32, optional, tag = "3")]
-    pub hooks_version: ::core::option::Option<u32>,
-    /// Another address of the master, IP or IP/PREFIX, and the network device that has it: both or none.
-    #[prost(string, optional, tag = "4")]
-    pub master_netdev: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub master_ip: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "6")]
-    pub defaults: ::core::option::Option<DefaultsChange>,
-    #[prost(bool, tag = "7")]
-    pub ganeti_compat: bool,
-    /// As in ClusterModify.
-    #[prost(string, repeated, tag = "8")]
-    pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The IP address at which other hosts reach this one. Default: the master daemon's configured or detected address.
-    #[prost(string, optional, tag = "9")]
-    pub address: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_MASTER_FAILOVER. Only on the local socket of the master candidate that is to become master.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MasterFailover {}
-/// OP_ADD_NODE. The node must be pending.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Default: what the node advertised, else its source address.
-    #[prost(string, optional, tag = "2")]
-    pub primary_ip: ::core::option::Option<::prost::alloc::string::String>,
-    /// Default: the primary address.
-    #[prost(string, optional, tag = "3")]
-    pub secondary_ip: ::core::option::Option<::prost::alloc::string::String>,
-    /// Takes the place of a node of this name that is in the cluster already (a new machine or a new key).
-    #[prost(bool, tag = "4")]
-    pub readd: bool,
-    /// The group of nodes that it is in; default: the only one.
-    #[prost(string, optional, tag = "10")]
-    pub group: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_REMOVE_NODE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_INSTANCE_ADD.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Empty to let placement choose. A job shows the nodes that were chosen.
-    #[prost(string, tag = "2")]
-    pub primary: ::prost::alloc::string::String,
-    /// Only for mirror; unset to let placement choose.
-    #[prost(string, optional, tag = "3")]
-    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
-    /// diskless, file or mirror (also remote_raid1 and drbd).
-    #[prost(string, tag = "4")]
-    pub disk_template: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "5")]
-    pub disk_size_mib: u64,
-    #[prost(uint64, tag = "6")]
-    pub swap_size_mib: u64,
-    #[prost(uint64, tag = "7")]
-    pub memory_mib: u64,
-    #[prost(uint32, tag = "8")]
-    pub vcpus: u32,
-    #[prost(string, optional, tag = "9")]
-    pub ip: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, tag = "10")]
-    pub os: ::prost::alloc::string::String,
-    #[prost(bool, tag = "11")]
-    pub no_start: bool,
-    /// Set for an import.
-    #[prost(message, optional, tag = "12")]
-    pub source: ::core::option::Option<ImportSource>,
-    /// Copies are brought in sync later, while the guest computes.
-    #[prost(bool, tag = "13")]
-    pub no_wait_for_sync: bool,
-    /// The network that it is in. With it, `ip` may be `pool`: the first address of it that nobody has.
-    #[prost(string, optional, tag = "20")]
-    pub network: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "21")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// disk_size_mib, swap_size_mib, memory_mib, vcpus, ip and network are short for values of the fields below. Both forms for
-    /// one value are an error. In an import, each disk and NIC overrides the exported one at its index.
-    #[prost(message, repeated, tag = "30")]
-    pub disks: ::prost::alloc::vec::Vec<DeviceSettings>,
-    /// Empty for one default NIC.
-    #[prost(message, repeated, tag = "31")]
-    pub nics: ::prost::alloc::vec::Vec<DeviceSettings>,
-    #[prost(bool, tag = "32")]
-    pub no_nics: bool,
-    #[prost(map = "string, string", tag = "33")]
-    pub hv_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "34")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "35")]
-    pub os_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Accepts a variant that the OS definition does not list.
-    #[prost(bool, tag = "36")]
-    pub force_variant: bool,
-    /// Turns violations of the instance policy into warnings.
-    #[prost(bool, tag = "37")]
-    pub ignore_ipolicy: bool,
-    /// Leaves the disks empty and the instance down.
-    #[prost(bool, tag = "38")]
-    pub no_install: bool,
-    /// Stored, but shown only to the scripts of the OS definition. Jobs show <redacted> for each value.
-    #[prost(map = "string, string", tag = "39")]
-    pub os_params_private: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// The same, but not stored: the job fails if the master changes before the installation.
-    #[prost(map = "string, string", tag = "40")]
-    pub os_params_secret: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(message, optional, tag = "41")]
-    pub cloud_init: ::core::option::Option<CloudInitChange>,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// The storage pool of the disks that name none; by default that of the template.
-    #[prost(string, optional, tag = "51")]
-    pub pool: ::core::option::Option<::prost::alloc::string::String>,
-    /// Set for a clone. An empty disk_template then stands for the source's template and pools, and os must be empty.
-    #[prost(message, optional, tag = "52")]
-    pub clone_of: ::core::option::Option<CloneSource>,
-    /// Default: that of its source, else the only one in which a confined caller is an operator, else "default".
-    #[prost(string, optional, tag = "53")]
-    pub project: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CloneSource {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// By default, the instance as it is when the job runs.
-    #[prost(string, optional, tag = "2")]
-    pub snapshot: ::core::option::Option<::prost::alloc::string::String>,
-    /// A NIC stays in its network, and gets a new address from it if it had one. The tags are copied. InstanceAdd can name
-    /// others, and these fields leave them out.
-    #[prost(bool, tag = "3")]
-    pub omit_network: bool,
-    #[prost(bool, tag = "4")]
-    pub omit_ip: bool,
-    #[prost(bool, tag = "5")]
-    pub omit_tags: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ImportSource {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// The exported instance's name on that node, the export's uuid, or the absolute path of a directory.
-    #[prost(string, tag = "2")]
-    pub export: ::prost::alloc::string::String,
-    /// The exported network, IP address and tags are restored, unless InstanceAdd names others or these fields leave them out.
-    #[prost(bool, tag = "3")]
-    pub omit_network: bool,
-    #[prost(bool, tag = "4")]
-    pub omit_ip: bool,
-    #[prost(bool, tag = "5")]
-    pub omit_tags: bool,
-    /// By default the newest export.
-    #[prost(uint32, optional, tag = "6")]
-    pub generation: ::core::option::Option<u32>,
-    /// Copies the dumps of a Ganeti export as disk images, without the import script of the OS definition.
-    #[prost(bool, tag = "7")]
-    pub raw: bool,
-}
-/// OP_INSTANCE_MULTI_ALLOC: its commit submits a job for each instance.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceMultiAlloc {
-    /// 1 to 100.
-    #[prost(message, repeated, tag = "1")]
-    pub instances: ::prost::alloc::vec::Vec<InstanceAdd>,
-}
-/// OP_BACKUP_EXPORT.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupExport {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    #[prost(bool, tag = "3")]
-    pub no_shutdown: bool,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "10")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-    /// Any of the following adds a generation instead of replacing the plain export.
-    /// Stores only the changes since the last generation, and implies no_shutdown.
-    #[prost(bool, tag = "11")]
-    pub incremental: bool,
-    /// Keeps so many of the generations that have no schedule.
-    #[prost(uint32, optional, tag = "12")]
-    pub keep: ::core::option::Option<u32>,
-    /// The schedule to which the generation belongs, and whose retention applies. Implies incremental.
-    #[prost(string, optional, tag = "13")]
-    pub schedule: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_BACKUP_REMOVE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupRemove {
-    /// The exported instance's name; the instance may be gone.
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// The node that stores the export.
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    /// Removes this generation instead of the plain export.
-    #[prost(uint32, optional, tag = "3")]
-    pub generation: ::core::option::Option<u32>,
-    /// Removes the plain export and all generations.
-    #[prost(bool, tag = "4")]
-    pub all: bool,
-    /// Chooses among the exports of several instances that had the name: this one, or with `all` those of its owner.
-    #[prost(string, optional, tag = "5")]
-    pub uuid: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_INSTANCE_START.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceStart {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub force: bool,
-    /// For this start only.
-    #[prost(map = "string, string", tag = "3")]
-    pub hv_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "4")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Set by the master for an automatic restart, which is refused if the instance was shut down or has moved since.
-    #[prost(uint64, optional, tag = "5")]
-    pub restart_generation: ::core::option::Option<u64>,
-}
-/// OP_INSTANCE_SHUTDOWN.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceShutdown {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "2")]
-    pub timeout_s: ::core::option::Option<u32>,
-    /// The operator has made sure that the primary, which is marked offline, runs the guest no more.
-    #[prost(bool, tag = "3")]
-    pub fenced: bool,
-    /// Accepts an instance that is marked offline.
-    #[prost(bool, tag = "4")]
-    pub force: bool,
-}
-/// OP_INSTANCE_MODIFY. What is absent stays.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceModify {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(uint64, optional, tag = "2")]
-    pub memory_mib: ::core::option::Option<u64>,
-    #[prost(uint32, optional, tag = "3")]
-    pub vcpus: ::core::option::Option<u32>,
-    /// `none` takes the address away; `pool` is the first of the network that nobody has.
-    #[prost(string, optional, tag = "4")]
-    pub ip: ::core::option::Option<::prost::alloc::string::String>,
-    /// `none` takes it out of its network, and its address away. To be named with each new address of an instance of a network.
-    #[prost(string, optional, tag = "20")]
-    pub network: ::core::option::Option<::prost::alloc::string::String>,
-    /// Applied in order. memory_mib, vcpus, ip and network are short for maxmem, vcpus and a change of NIC 0.
-    #[prost(message, repeated, tag = "30")]
-    pub disks: ::prost::alloc::vec::Vec<DeviceChange>,
-    #[prost(message, repeated, tag = "31")]
-    pub nics: ::prost::alloc::vec::Vec<DeviceChange>,
-    /// Nothing is reinstalled.
-    #[prost(string, optional, tag = "32")]
-    pub os: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(map = "string, string", tag = "33")]
-    pub hv_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "34")]
-    pub be_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "35")]
-    pub os_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Accepts a variant that the OS definition does not list.
-    #[prost(bool, tag = "36")]
-    pub force_variant: bool,
-    /// Turns violations of the instance policy into warnings.
-    #[prost(bool, tag = "37")]
-    pub ignore_ipolicy: bool,
-    /// Converts all disks between file and mirror; for the latter, placement chooses the secondary node unless it is set.
-    #[prost(string, optional, tag = "38")]
-    pub disk_template: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "39")]
-    pub secondary: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(bool, tag = "40")]
-    pub no_wait_for_sync: bool,
-    /// An instance that is marked offline is down and cannot be started.
-    #[prost(bool, optional, tag = "41")]
-    pub offline: ::core::option::Option<bool>,
-    /// As in InstanceAdd.
-    #[prost(map = "string, string", tag = "42")]
-    pub os_params_private: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(message, optional, tag = "43")]
-    pub cloud_init: ::core::option::Option<CloudInitChange>,
-    /// The changes of devices that a running guest gets at once. Empty: additions and removals, where possible. if-possible:
-    /// changes of NICs too. required: the same, and the job fails if one is not possible. never: none.
-    #[prost(string, tag = "44")]
-    pub hotplug: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// Moves all disks to this storage pool.
-    #[prost(string, optional, tag = "51")]
-    pub pool: ::core::option::Option<::prost::alloc::string::String>,
-    /// Moves it to this project, with its snapshots and backups. It needs the role admin.
-    #[prost(string, optional, tag = "52")]
-    pub project: ::core::option::Option<::prost::alloc::string::String>,
-    /// Replaces its notes: plain text of at most 4,096 bytes. An empty text removes them.
-    #[prost(string, optional, tag = "53")]
-    pub notes: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_INSTANCE_FAILOVER.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceFailover {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub ignore_consistency: bool,
-    /// The operator has made sure that the old primary, which is marked offline, runs the guest no more.
-    #[prost(bool, tag = "3")]
-    pub fenced: bool,
-    /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
-    #[prost(string, optional, tag = "4")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "10")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-    /// Set by the master for an automatic recovery: the instance must be up with this generation on a lost node.
-    #[prost(uint64, optional, tag = "11")]
-    pub recover_generation: ::core::option::Option<u64>,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_INSTANCE_REMOVE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceRemove {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "10")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-}
-/// OP_INSTANCE_ADD_MDDRBD.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MirrorAdd {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// An index, a name or a UUID.
-    #[prost(string, tag = "2")]
-    pub disk: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub node: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_INSTANCE_REMOVE_MDDRBD.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MirrorRemove {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub disk: ::prost::alloc::string::String,
-    #[prost(uint32, tag = "3")]
-    pub disk_id: u32,
-}
-/// OP_INSTANCE_REPLACE_DISKS.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DisksReplace {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Default: the current secondary.
-    #[prost(string, optional, tag = "2")]
-    pub new_secondary: ::core::option::Option<::prost::alloc::string::String>,
-    /// The primary's files are made anew, from the copies, instead of the copies.
-    #[prost(bool, tag = "3")]
-    pub on_primary: bool,
-    /// Repairs only the replicas that are not in sync. A master before 0.3.0 ignores this, and replaces all.
-    #[prost(bool, tag = "4")]
-    pub auto: bool,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ClusterModify {
-    /// What is unspecified stays.
-    #[prost(message, optional, tag = "1")]
-    pub hooks: ::core::option::Option<HookPolicy>,
-    /// Sets hook_on_error back to its default.
-    #[prost(bool, tag = "2")]
-    pub on_error_default: bool,
-    /// Short for the hypervisor parameter accel: auto, kvm or tcg.
-    #[prost(string, optional, tag = "3")]
-    pub accel: ::core::option::Option<::prost::alloc::string::String>,
-    /// Short for the NIC parameters mode and link: none, user or bridge:NAME.
-    #[prost(string, optional, tag = "4")]
-    pub nic: ::core::option::Option<::prost::alloc::string::String>,
-    /// A program that makes sure that a node is off, run on the master as COMMAND NODE ADDRESS; empty for none.
-    #[prost(string, optional, tag = "5")]
-    pub fence_command: ::core::option::Option<::prost::alloc::string::String>,
-    /// Jobs that had not begun when the master stopped go on only if none was away for longer; 0 for any time.
-    #[prost(uint64, optional, tag = "6")]
-    pub resume_limit_ms: ::core::option::Option<u64>,
-    /// The network device that has the master address, and the address: IP or IP/PREFIX; empty for none.
-    #[prost(string, optional, tag = "7")]
-    pub master_netdev: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "8")]
-    pub master_ip: ::core::option::Option<::prost::alloc::string::String>,
-    /// Command lines that admins may run on nodes: an absolute program and its arguments, one blank between, * for any one.
-    #[prost(string, repeated, tag = "30")]
-    pub allow_commands: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "31")]
-    pub disallow_commands: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Absolute paths of files that admins may copy to nodes.
-    #[prost(string, repeated, tag = "32")]
-    pub allow_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "33")]
-    pub disallow_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Rows of hook_policy: what differs in single directories.
-    #[prost(message, repeated, tag = "20")]
-    pub hook_policy: ::prost::alloc::vec::Vec<HookPolicyRow>,
-    #[prost(message, optional, tag = "40")]
-    pub defaults: ::core::option::Option<DefaultsChange>,
-    /// Selects Ganeti's meaning where it conflicts with that of earlier releases.
-    #[prost(bool, optional, tag = "41")]
-    pub ganeti_compat: ::core::option::Option<bool>,
-    /// Directories on the nodes below which hypervisor parameters may name files.
-    #[prost(string, repeated, tag = "42")]
-    pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "43")]
-    pub disallow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// A change of what holds in one directory of hooks.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct HookPolicyRow {
-    /// For example instance-add-pre.d.
-    #[prost(string, tag = "1")]
-    pub directory: ::prost::alloc::string::String,
-    /// What was set before is gone.
-    #[prost(bool, tag = "2")]
-    pub reset: bool,
-    /// What is set; the rest stays. Without master_required and timeout_max_ms, which are the cluster's.
-    #[prost(message, optional, tag = "3")]
-    pub set: ::core::option::Option<HookPolicy>,
-}
-/// All instances must be gone, and all nodes but the master.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterDestroy {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeModify {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(bool, optional, tag = "2")]
-    pub offline: ::core::option::Option<bool>,
-    #[prost(bool, optional, tag = "3")]
-    pub drained: ::core::option::Option<bool>,
-    /// Admins only: the certificate authority's key goes with the office.
-    #[prost(bool, optional, tag = "6")]
-    pub master_candidate: ::core::option::Option<bool>,
-    #[prost(string, optional, tag = "4")]
-    pub primary_ip: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub secondary_ip: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// Renews the certificates of the nodes named, or of all.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CertificatesRenew {
-    #[prost(string, repeated, tag = "1")]
-    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Also replaces the CA and the master key; for all nodes only.
-    #[prost(bool, tag = "2")]
-    pub new_ca: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClientCertificateSign {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// reader, operator or admin.
-    #[prost(string, tag = "2")]
-    pub role: ::prost::alloc::string::String,
-    #[prost(bytes = "vec", tag = "3")]
-    pub csr_der: ::prost::alloc::vec::Vec<u8>,
-    /// It may ask for people who have logged in to it, each with the lower of both roles.
-    #[prost(bool, tag = "4")]
-    pub gateway: bool,
-    /// The project in which it has its role; unset for the whole cluster.
-    #[prost(string, optional, tag = "5")]
-    pub project: ::core::option::Option<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClientCertificateRevoke {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_JOB_REPAIR: does what the job's undo could not, where it is still wanted, and frees the locks of a blocked job.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct JobRepair {
-    #[prost(uint64, tag = "1")]
-    pub job: u64,
-}
-/// OP_INSTANCE_REBOOT.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceReboot {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// soft, hard or full; empty for soft.
-    #[prost(string, tag = "2")]
-    pub kind: ::prost::alloc::string::String,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "10")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-}
-/// OP_INSTANCE_REINSTALL. What the disks hold is gone.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceReinstall {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Default: its own.
-    #[prost(string, optional, tag = "2")]
-    pub os: ::core::option::Option<::prost::alloc::string::String>,
-    /// For dry runs only: checks an instance that is up as if it had been shut down first.
-    #[prost(bool, tag = "3")]
-    pub after_shutdown: bool,
-    /// Stored with the instance.
-    #[prost(map = "string, string", tag = "4")]
-    pub os_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(bool, tag = "5")]
-    pub force_variant: bool,
-    /// As in InstanceAdd.
-    #[prost(map = "string, string", tag = "6")]
-    pub os_params_private: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "7")]
-    pub os_params_secret: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(message, optional, tag = "8")]
-    pub cloud_init: ::core::option::Option<CloudInitChange>,
-}
-/// OP_INSTANCE_RENAME.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceRename {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub new_name: ::prost::alloc::string::String,
-}
-/// OP_INSTANCE_GROW_DISK.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DiskGrow {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// An index, a name or a UUID.
-    #[prost(string, tag = "2")]
-    pub disk: ::prost::alloc::string::String,
-    /// By so many MiB.
-    #[prost(uint64, tag = "3")]
-    pub by_mib: u64,
-    /// by_mib is the new size.
-    #[prost(bool, tag = "4")]
-    pub absolute: bool,
-    #[prost(bool, tag = "5")]
-    pub ignore_ipolicy: bool,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_INSTANCE_MIGRATE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceMigrate {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// The target node of an instance on shared storage or without disks. Unset to let placement choose.
-    #[prost(string, optional, tag = "2")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// Migrates a guest to a node that lacks some of its CPU features.
-    #[prost(bool, tag = "3")]
-    pub ignore_cpu_mismatch: bool,
-    /// Fails over an instance that cannot be migrated.
-    #[prost(bool, tag = "4")]
-    pub allow_failover: bool,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// Copies all disks into this storage pool.
-    #[prost(string, optional, tag = "51")]
-    pub pool: ::core::option::Option<::prost::alloc::string::String>,
-    /// Copies unmirrored local disks to the new node.
-    #[prost(bool, tag = "52")]
-    pub copy_disks: bool,
-}
-/// OP_INSTANCE_MIRRORS_SETTLE: the configuration follows what the instance's mirrors do.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MirrorsSettle {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-}
-/// OP_INSTANCE_MIRRORS_SYNC: copies that miss writes are brought in sync again.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MirrorsSync {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-}
-/// OP_GROUP_ADD: a group of nodes, still without any.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// preferred, last_resort or unallocable; empty for preferred.
-    #[prost(string, tag = "2")]
-    pub alloc_policy: ::prost::alloc::string::String,
-    /// As in DefaultsChange.
-    #[prost(map = "string, string", tag = "3")]
-    pub ipolicy: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-/// OP_GROUP_MODIFY. What is absent stays.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupModify {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "2")]
-    pub alloc_policy: ::core::option::Option<::prost::alloc::string::String>,
-    /// As in DefaultsChange.
-    #[prost(map = "string, string", tag = "3")]
-    pub ipolicy: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-/// OP_GROUP_REMOVE. It has no nodes.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_GROUP_RENAME.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupRename {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub new_name: ::prost::alloc::string::String,
-}
-/// OP_GROUP_ASSIGN_NODES: nodes go to another group.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupAssignNodes {
-    #[prost(string, tag = "1")]
-    pub group: ::prost::alloc::string::String,
-    #[prost(string, repeated, tag = "2")]
-    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_NETWORK_ADD.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// For example 198.51.100.0/24; from /16 to /30.
-    #[prost(string, tag = "2")]
-    pub subnet: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "3")]
-    pub gateway: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "4")]
-    pub subnet6: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "5")]
-    pub gateway6: ::core::option::Option<::prost::alloc::string::String>,
-    /// The first three octets of its instances' MAC addresses, for example aa:00:55.
-    #[prost(string, optional, tag = "6")]
-    pub mac_prefix: ::core::option::Option<::prost::alloc::string::String>,
-    /// Addresses that no instance gets.
-    #[prost(string, repeated, tag = "7")]
-    pub reserved: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "8")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The addresses of the name servers that cloud-init configures.
-    #[prost(string, repeated, tag = "9")]
-    pub dns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_NETWORK_REMOVE. Nothing uses it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_NETWORK_RENAME.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkRename {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub new_name: ::prost::alloc::string::String,
-}
-/// OP_NETWORK_MODIFY. What is absent stays; `none` takes it away.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkModify {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, optional, tag = "2")]
-    pub gateway: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "3")]
-    pub subnet6: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, optional, tag = "4")]
-    pub gateway6: ::core::option::Option<::prost::alloc::string::String>,
-    /// Of instances that come into it from now on.
-    #[prost(string, optional, tag = "5")]
-    pub mac_prefix: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "6")]
-    pub reserve: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "7")]
-    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "8")]
-    pub dns: ::core::option::Option<TextList>,
-}
-/// OP_NETWORK_CONNECT: instances on the group's nodes can be in the network.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkConnect {
-    #[prost(string, tag = "1")]
-    pub network: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub group: ::prost::alloc::string::String,
-    /// bridged or routed.
-    #[prost(string, tag = "3")]
-    pub mode: ::prost::alloc::string::String,
-    /// A bridge on each node of the group, or a routing table (empty for the main one).
-    #[prost(string, tag = "4")]
-    pub link: ::prost::alloc::string::String,
-    /// As the NIC parameter; only for bridged.
-    #[prost(string, tag = "5")]
-    pub vlan: ::prost::alloc::string::String,
-}
-/// OP_NETWORK_DISCONNECT. No instance on the group's nodes is in the network.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkDisconnect {
-    #[prost(string, tag = "1")]
-    pub network: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub group: ::prost::alloc::string::String,
-}
-/// OP_TAGS_SET: adds tags.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TagsSet {
-    #[prost(message, optional, tag = "1")]
-    pub object: ::core::option::Option<TagObject>,
-    #[prost(string, repeated, tag = "2")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_TAGS_DEL: takes tags away; each must be there.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TagsDel {
-    #[prost(message, optional, tag = "1")]
-    pub object: ::core::option::Option<TagObject>,
-    #[prost(string, repeated, tag = "2")]
-    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_NODE_MIGRATE: its commit asks for a job for each instance whose primary the node is.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeMigrate {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// What can't leave stays, and is told; else nothing leaves then.
-    #[prost(bool, tag = "2")]
-    pub ignore_unmovable: bool,
-    #[prost(bool, tag = "3")]
-    pub ignore_cpu_mismatch: bool,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// Copies unmirrored local disks to the new node.
-    #[prost(bool, tag = "51")]
-    pub copy_disks: bool,
-}
-/// OP_NODE_EVACUATE: its commit asks for a job or two for each instance that leaves the node.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeEvacuate {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// all, primaries or secondaries; empty for all.
-    #[prost(string, tag = "2")]
-    pub which: ::prost::alloc::string::String,
-    /// Gets the copies; by default placement chooses a node of the same group for each instance.
-    #[prost(string, optional, tag = "3")]
-    pub new_secondary: ::core::option::Option<::prost::alloc::string::String>,
-    /// Of all failovers.
-    #[prost(bool, tag = "4")]
-    pub ignore_consistency: bool,
-    #[prost(bool, tag = "5")]
-    pub fenced: bool,
-    /// What can't leave stays, and is told; else nothing leaves then.
-    #[prost(bool, tag = "6")]
-    pub ignore_unmovable: bool,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// Copies unmirrored local disks to the new node.
-    #[prost(bool, tag = "51")]
-    pub copy_disks: bool,
-}
-/// OP_INSTANCE_MOVE: the instance is down while its disks are copied.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InstanceMove {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Empty to let placement choose.
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    /// Seconds for a clean shutdown before it is forced; default 120.
-    #[prost(uint32, optional, tag = "10")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-    /// Copies all disks into this storage pool.
-    #[prost(string, optional, tag = "51")]
-    pub pool: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_INSTANCE_RECREATE_DISKS: new, empty disks in the place of lost ones.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DisksRecreate {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Indexes, names or UUIDs; empty for all.
-    #[prost(string, repeated, tag = "2")]
-    pub disks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The primary afterwards, and the secondary; empty where they stay.
-    #[prost(string, repeated, tag = "3")]
-    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_CLUSTER_RENAME.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterRename {
-    #[prost(string, tag = "1")]
-    pub new_name: ::prost::alloc::string::String,
-}
-/// OP_CLUSTER_VERIFY: the site's own checks, which are its scripts; the rest of a verification is QueryService.Verify.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterVerify {}
-/// OP_OS_MODIFY: changes the defaults for the instances of an OS definition or variant.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct OsModify {
-    #[prost(string, tag = "1")]
-    pub os: ::prost::alloc::string::String,
-    #[prost(map = "string, string", tag = "2")]
-    pub hv_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    #[prost(map = "string, string", tag = "3")]
-    pub os_params: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// As in InstanceAdd.
-    #[prost(map = "string, string", tag = "4")]
-    pub os_params_private: ::std::collections::HashMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-/// OP_OS_ADD: turns an upload into an image. The last three fields come from ImageService.UploadImage.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OsAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    /// A UUID.
-    #[prost(string, tag = "3")]
-    pub upload: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "4")]
-    pub content: ::core::option::Option<ImageContent>,
-}
-/// OP_OS_REMOVE: removes an uploaded image. Instances that were installed from it are not affected.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OsRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_NODE_RECOVER.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeRecover {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_NODE_FENCE. The master submits it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeFence {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// OP_NODE_REJOIN. The master submits it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeRejoin {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub ends_probation: bool,
-}
-/// OP_NODE_MAINTENANCE.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeMaintenance {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub on: bool,
-    /// Leaves running instances that cannot be moved.
-    #[prost(bool, tag = "3")]
-    pub ignore_unmovable: bool,
-    /// Submits no jobs to move instances.
-    #[prost(bool, tag = "4")]
-    pub keep_instances: bool,
-    /// Copies unmirrored local disks to the new node.
-    #[prost(bool, tag = "5")]
-    pub copy_disks: bool,
-}
-/// OP_NODE_ROLL. The previous job of a roll submits it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeRoll {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// The UUID of its chain of jobs.
-    #[prost(string, tag = "2")]
-    pub chain: ::prost::alloc::string::String,
-}
-/// OP_CLUSTER_ROLL.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterRoll {
-    /// start, resume, skip or abort.
-    #[prost(string, tag = "1")]
-    pub action: ::prost::alloc::string::String,
-    /// In order. Empty for all online nodes, with the master last.
-    #[prost(string, repeated, tag = "2")]
-    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Fails unless each host reboots.
-    #[prost(bool, tag = "3")]
-    pub expect_reboot: bool,
-    /// Runs the scripts even though instances that cannot be moved run on the node.
-    #[prost(bool, tag = "4")]
-    pub ignore_unmovable: bool,
-    /// The limit of each wait; default 1800.
-    #[prost(uint32, optional, tag = "5")]
-    pub timeout_s: ::core::option::Option<u32>,
-}
-/// OP_INSTANCE_SNAPSHOT
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotCreate {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// By default the time in UTC.
-    #[prost(string, optional, tag = "2")]
-    pub name: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_INSTANCE_ROLLBACK: the instance must be down.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotRollback {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// May be omitted if the instance has only one snapshot.
-    #[prost(string, optional, tag = "2")]
-    pub name: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "3")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_INSTANCE_SNAPSHOT_REMOVE
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotRemove {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// May be omitted if the instance has only one snapshot.
-    #[prost(string, optional, tag = "2")]
-    pub name: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// OP_BACKUP_VERIFY
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupVerify {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-    /// By default all generations, and the plain export.
-    #[prost(uint32, optional, tag = "3")]
-    pub generation: ::core::option::Option<u32>,
-}
-/// Unset fields keep their value or their default.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScheduleSettings {
-    /// The node that stores the generations. A new schedule needs one.
-    #[prost(string, optional, tag = "1")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// HH:MM or HH:MM:SS in UTC, by default 02:00.
-    #[prost(string, optional, tag = "2")]
-    pub at: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "3")]
-    pub instances: ::core::option::Option<TextList>,
-    /// Also selects the instances that have any of these.
-    #[prost(message, optional, tag = "4")]
-    pub tags: ::core::option::Option<TextList>,
-    /// By default 7.
-    #[prost(uint32, optional, tag = "5")]
-    pub keep_daily: ::core::option::Option<u32>,
-    /// By default 4.
-    #[prost(uint32, optional, tag = "6")]
-    pub keep_weekly: ::core::option::Option<u32>,
-    /// Most jobs at a time, by default 2.
-    #[prost(uint32, optional, tag = "7")]
-    pub parallel: ::core::option::Option<u32>,
-    /// A backup is missed once it has been due for so long, by default 6 h.
-    #[prost(uint64, optional, tag = "8")]
-    pub window_ms: ::core::option::Option<u64>,
-}
-/// OP_BACKUP_SCHEDULE_ADD
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScheduleAdd {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub settings: ::core::option::Option<ScheduleSettings>,
-}
-/// OP_BACKUP_SCHEDULE_MODIFY
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScheduleModify {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub settings: ::core::option::Option<ScheduleSettings>,
-}
-/// OP_BACKUP_SCHEDULE_REMOVE
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScheduleRemove {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// Takes over the defaults, groups, networks, pools and tags of a Ganeti cluster, and reserves its addresses. May be repeated.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GanetiClusterImport {
-    /// Any node that is also in the Ganeti cluster; by default the master.
-    #[prost(string, optional, tag = "1")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// Takes over an instance of Ganeti, with its disks in place.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GanetiInstanceImport {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Keeps the guest running, or else fails.
-    #[prost(bool, tag = "2")]
-    pub live: bool,
-    /// Limit of a clean shutdown; default 120.
-    #[prost(uint32, optional, tag = "3")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-}
-/// Returns an imported instance to Ganeti, with a reboot.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GanetiGiveBack {
-    #[prost(string, tag = "1")]
-    pub instance: ::prost::alloc::string::String,
-    /// Limit of a clean shutdown; default 120.
-    #[prost(uint32, optional, tag = "2")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-}
-/// Closes the way back, and deletes the links and volumes that only Ganeti would use.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GanetiFinish {
-    /// Empty for all, which also ends the move.
-    #[prost(string, repeated, tag = "1")]
-    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Ends the move without asking Ganeti, and deletes nothing.
-    #[prost(bool, tag = "2")]
-    pub abandon: bool,
-}
-/// OP_CLUSTER_RECONCILE: adopts the differences that WatcherService.CompareWithNodes reports as adoptable.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterReconcile {
-    /// Empty for all instances, and the backups.
-    #[prost(string, repeated, tag = "1")]
-    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For one instance: the node, or the volumes, whose data it keeps.
-    #[prost(string, repeated, tag = "2")]
-    pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// OP_CLUSTER_BALANCE. Like the next two, it is a workflow: its job ends after its child_jobs, succeeds if
-/// they all do, and passes a cancel on to them.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ClusterBalance {
-    /// As PlanBalance returned them.
-    #[prost(message, repeated, tag = "1")]
-    pub steps: ::prost::alloc::vec::Vec<BalanceStep>,
-}
-/// OP_NODE_FAILOVER: an InstanceFailover with these options for each primary instance.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeFailover {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub ignore_consistency: bool,
-    #[prost(bool, tag = "3")]
-    pub fenced: bool,
-    #[prost(uint32, optional, tag = "4")]
-    pub shutdown_timeout_s: ::core::option::Option<u32>,
-    #[prost(message, optional, tag = "50")]
-    pub placement: ::core::option::Option<PlacementOptions>,
-}
-/// OP_INSTANCE_REBUILD: dry runs, a shutdown if the instance is up, the reinstallation, and a start.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InstanceRebuild {
-    /// Its after_shutdown has no effect.
-    #[prost(message, optional, tag = "1")]
-    pub reinstall: ::core::option::Option<InstanceReinstall>,
-    #[prost(bool, tag = "2")]
-    pub start: bool,
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum JobEnding {
-    Unspecified = 0,
-    Success = 1,
-    Error = 2,
-    Canceled = 3,
-}
-impl JobEnding {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "JOB_ENDING_UNSPECIFIED",
-            Self::Success => "JOB_ENDING_SUCCESS",
-            Self::Error => "JOB_ENDING_ERROR",
-            Self::Canceled => "JOB_ENDING_CANCELED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "JOB_ENDING_UNSPECIFIED" => Some(Self::Unspecified),
-            "JOB_ENDING_SUCCESS" => Some(Self::Success),
-            "JOB_ENDING_ERROR" => Some(Self::Error),
-            "JOB_ENDING_CANCELED" => Some(Self::Canceled),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod operation_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Clients built on gRPC's C core (Python, Ruby, C++) must set `grpc.default_authority` on the master's unix socket.
-    #[derive(Debug, Clone)]
-    pub struct OperationServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl OperationServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> OperationServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> OperationServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            OperationServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Submits an operation; when this answers, the job is durable.
-        pub async fn submit(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SubmitRequest>,
-        ) -> std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/muster.v1.OperationService/Submit",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("muster.v1.OperationService", "Submit"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod operation_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with OperationServiceServer.
-    pub trait OperationService: std::marker::Send + std::marker::Sync + 'static {
-        /// Submits an operation; when this answers, the job is durable.
-        fn submit(
-            &self,
-            request: tonic::Request<super::SubmitRequest>,
-        ) -> impl Future<Output = std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>> + std::marker::Send;
-    }
-    /// Clients built on gRPC's C core (Python, Ruby, C++) must set `grpc.default_authority` on the master's unix socket.
-    #[derive(Debug)]
-    pub struct OperationServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> OperationServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for OperationServiceServer<T>
-    where
-        T: OperationService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/muster.v1.OperationService/Submit" => {
-                    #[allow(non_camel_case_types)]
-                    struct SubmitSvc<T: OperationService>(pub Arc<T>);
-                    impl<
-                        T: OperationService,
-                    > tonic::server::UnaryService<super::SubmitRequest>
-                    for SubmitSvc<T> {
-                        type Response = super::SubmitResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SubmitRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as OperationService>::submit(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SubmitSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for OperationServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "muster.v1.OperationService";
-    impl<T> tonic::server::NamedService for OperationServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
@@ -18610,6 +17777,1359 @@ pub mod query_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "muster.v1.QueryService";
     impl<T> tonic::server::NamedService for QueryServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PlanChangeRequest {
+    /// Finds the object by its UUID, so that another name is a difference. If none has it, the call fails with NOT_FOUND.
+    #[prost(string, optional, tag = "3")]
+    pub uuid: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(oneof = "plan_change_request::Change", tags = "1, 2")]
+    pub change: ::core::option::Option<plan_change_request::Change>,
+}
+/// Nested message and enum types in `PlanChangeRequest`.
+pub mod plan_change_request {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Change {
+        #[prost(message, tag = "1")]
+        Instance(super::InstanceApply),
+        #[prost(message, tag = "2")]
+        Network(super::NetworkApply),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangePlan {
+    /// none, create, update or delete. With "none" there is nothing to submit.
+    #[prost(string, tag = "1")]
+    pub action: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub differences: ::prost::alloc::vec::Vec<FieldDifference>,
+    /// The child jobs, in order.
+    #[prost(message, repeated, tag = "3")]
+    pub steps: ::prost::alloc::vec::Vec<PlannedStep>,
+    /// Whether a step stops or restarts a running guest.
+    #[prost(bool, tag = "4")]
+    pub restarts: bool,
+    #[prost(bool, tag = "5")]
+    pub destroys_data: bool,
+    #[prost(string, repeated, tag = "6")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Set if the job would be refused. The differences are then complete, but the steps may not be. Only a job, which can be a
+    /// dry run, also checks capacity, quotas, the nodes and the hooks.
+    #[prost(message, optional, tag = "7")]
+    pub refusal: ::core::option::Option<PlanRefusal>,
+    /// The job to submit, with the UUID of an existing object as its precondition. Add a request_id, and dry_run if wanted.
+    #[prost(message, optional, tag = "8")]
+    pub submit: ::core::option::Option<SubmitRequest>,
+    /// The object as it is now; unset if it does not exist. A description has every field but user_data, in canonical form,
+    /// and only the parameters that the object sets itself.
+    #[prost(message, optional, tag = "9")]
+    pub current_instance: ::core::option::Option<InstanceDescription>,
+    #[prost(message, optional, tag = "10")]
+    pub current_network: ::core::option::Option<NetworkDescription>,
+    #[prost(message, optional, tag = "11")]
+    pub instance: ::core::option::Option<InstanceInfo>,
+    #[prost(message, optional, tag = "12")]
+    pub network: ::core::option::Option<NetworkInfo>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FieldDifference {
+    /// The field of the description, such as "disks".
+    #[prost(string, tag = "1")]
+    pub field: ::prost::alloc::string::String,
+    /// The value within it, such as "disks\[0\].size" or "hv_params.cpu_type".
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    /// For people. Unset if there is no such value.
+    #[prost(string, optional, tag = "3")]
+    pub current: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub desired: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PlannedStep {
+    #[prost(string, tag = "1")]
+    pub op_id: ::prost::alloc::string::String,
+    /// For example "growth of a disk of web1".
+    #[prost(string, tag = "2")]
+    pub title: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub operation: ::core::option::Option<Operation>,
+    #[prost(bool, tag = "4")]
+    pub restarts: bool,
+    #[prost(bool, tag = "5")]
+    pub destroys_data: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlanRefusal {
+    #[prost(string, tag = "1")]
+    pub message: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub cause: ::core::option::Option<ErrorCause>,
+}
+/// Generated client implementations.
+pub mod desired_state_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct DesiredStateServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl DesiredStateServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> DesiredStateServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> DesiredStateServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            DesiredStateServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Reads the committed configuration: it submits no job, calls no node and runs no hook. It needs the role that the
+        /// submission needs.
+        pub async fn plan_change(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PlanChangeRequest>,
+        ) -> std::result::Result<tonic::Response<super::ChangePlan>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.DesiredStateService/PlanChange",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.DesiredStateService", "PlanChange"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod desired_state_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with DesiredStateServiceServer.
+    pub trait DesiredStateService: std::marker::Send + std::marker::Sync + 'static {
+        /// Reads the committed configuration: it submits no job, calls no node and runs no hook. It needs the role that the
+        /// submission needs.
+        fn plan_change(
+            &self,
+            request: tonic::Request<super::PlanChangeRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::ChangePlan>, tonic::Status>> + std::marker::Send;
+    }
+    #[derive(Debug)]
+    pub struct DesiredStateServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> DesiredStateServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for DesiredStateServiceServer<T>
+    where
+        T: DesiredStateService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.DesiredStateService/PlanChange" => {
+                    #[allow(non_camel_case_types)]
+                    struct PlanChangeSvc<T: DesiredStateService>(pub Arc<T>);
+                    impl<
+                        T: DesiredStateService,
+                    > tonic::server::UnaryService<super::PlanChangeRequest>
+                    for PlanChangeSvc<T> {
+                        type Response = super::ChangePlan;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PlanChangeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DesiredStateService>::plan_change(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PlanChangeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for DesiredStateServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.DesiredStateService";
+    impl<T> tonic::server::NamedService for DesiredStateServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EnrolRequest {
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// PKCS#10, DER.
+    #[prost(bytes = "vec", tag = "3")]
+    pub csr_der: ::prost::alloc::vec::Vec<u8>,
+    /// The address the daemon advertises, if it has one.
+    #[prost(string, optional, tag = "4")]
+    pub advertise_ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, tag = "5")]
+    pub port: u32,
+    #[prost(string, tag = "6")]
+    pub version: ::prost::alloc::string::String,
+    #[prost(bool, tag = "7")]
+    pub hooks_only: bool,
+    #[prost(map = "string, string", tag = "8")]
+    pub facts: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// PKCS#10, DER, for the data certificate; a host that runs hooks only sends none.
+    #[prost(bytes = "vec", optional, tag = "9")]
+    pub data_csr_der: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(message, optional, tag = "30")]
+    pub host: ::core::option::Option<HostFacts>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EnrolResponse {
+    /// Names the request in Collect.
+    #[prost(string, tag = "1")]
+    pub enrolment_uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub cluster_uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub cluster_name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CollectRequest {
+    #[prost(string, tag = "1")]
+    pub enrolment_uuid: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CollectEvent {
+    #[prost(oneof = "collect_event::Event", tags = "1, 2, 3")]
+    pub event: ::core::option::Option<collect_event::Event>,
+}
+/// Nested message and enum types in `CollectEvent`.
+pub mod collect_event {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Event {
+        /// Nothing decided yet; repeated every 10 s.
+        #[prost(message, tag = "1")]
+        Pending(super::Pending),
+        #[prost(message, tag = "2")]
+        Issued(super::Issued),
+        /// The request is unknown, expired or withdrawn for good.
+        #[prost(string, tag = "3")]
+        Gone(::prost::alloc::string::String),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Pending {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Issued {
+    #[prost(string, tag = "1")]
+    pub certificate_pem: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub trust: ::core::option::Option<Trust>,
+    #[prost(string, tag = "3")]
+    pub node_name: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub node_uuid: ::prost::alloc::string::String,
+    /// For the key of data_csr_der, if there was one.
+    #[prost(string, optional, tag = "5")]
+    pub data_certificate_pem: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateTokenRequest {
+    /// The token is good for this name only.
+    #[prost(string, optional, tag = "1")]
+    pub node_name: ::core::option::Option<::prost::alloc::string::String>,
+    /// Seconds; default 3600.
+    #[prost(uint32, optional, tag = "2")]
+    pub lifetime_s: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateTokenResponse {
+    /// The whole text for `muster-noded join`: address, CA digest and secret.
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub expires_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListPendingRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListPendingResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<PendingNode>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RejectPendingRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RejectPendingResponse {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PendingNode {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub enrolment_uuid: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub source_ip: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "4")]
+    pub advertise_ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, tag = "5")]
+    pub port: u32,
+    #[prost(uint64, tag = "6")]
+    pub since_ms: u64,
+    #[prost(string, tag = "7")]
+    pub version: ::prost::alloc::string::String,
+    #[prost(bool, tag = "8")]
+    pub hooks_only: bool,
+    #[prost(map = "string, string", tag = "9")]
+    pub facts: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// What `muster-noded join` showed on the host, to be compared.
+    #[prost(string, tag = "10")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "30")]
+    pub host: ::core::option::Option<HostFacts>,
+}
+/// Generated client implementations.
+pub mod enrolment_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct EnrolmentServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl EnrolmentServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> EnrolmentServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> EnrolmentServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            EnrolmentServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// A new host asks to join; the token is used up when this answers.
+        pub async fn enrol(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EnrolRequest>,
+        ) -> std::result::Result<tonic::Response<super::EnrolResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.EnrolmentService/Enrol",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.EnrolmentService", "Enrol"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Waits for the decision on a pending host: one event at once, then one at each change; ends after a certificate.
+        pub async fn collect(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CollectRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::CollectEvent>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.EnrolmentService/Collect",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.EnrolmentService", "Collect"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod enrolment_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with EnrolmentServiceServer.
+    pub trait EnrolmentService: std::marker::Send + std::marker::Sync + 'static {
+        /// A new host asks to join; the token is used up when this answers.
+        fn enrol(
+            &self,
+            request: tonic::Request<super::EnrolRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::EnrolResponse>, tonic::Status>> + std::marker::Send;
+        /// Server streaming response type for the Collect method.
+        type CollectStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::CollectEvent, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Waits for the decision on a pending host: one event at once, then one at each change; ends after a certificate.
+        fn collect(
+            &self,
+            request: tonic::Request<super::CollectRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::CollectStream>, tonic::Status>> + std::marker::Send;
+    }
+    #[derive(Debug)]
+    pub struct EnrolmentServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> EnrolmentServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for EnrolmentServiceServer<T>
+    where
+        T: EnrolmentService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.EnrolmentService/Enrol" => {
+                    #[allow(non_camel_case_types)]
+                    struct EnrolSvc<T: EnrolmentService>(pub Arc<T>);
+                    impl<
+                        T: EnrolmentService,
+                    > tonic::server::UnaryService<super::EnrolRequest> for EnrolSvc<T> {
+                        type Response = super::EnrolResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EnrolRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EnrolmentService>::enrol(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EnrolSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.EnrolmentService/Collect" => {
+                    #[allow(non_camel_case_types)]
+                    struct CollectSvc<T: EnrolmentService>(pub Arc<T>);
+                    impl<
+                        T: EnrolmentService,
+                    > tonic::server::ServerStreamingService<super::CollectRequest>
+                    for CollectSvc<T> {
+                        type Response = super::CollectEvent;
+                        type ResponseStream = T::CollectStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CollectRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EnrolmentService>::collect(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CollectSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for EnrolmentServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.EnrolmentService";
+    impl<T> tonic::server::NamedService for EnrolmentServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod token_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// For admins; operators, who add hosts, see which ones are pending.
+    #[derive(Debug, Clone)]
+    pub struct TokenServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl TokenServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> TokenServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> TokenServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            TokenServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn create_token(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateTokenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateTokenResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.TokenService/CreateToken",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.TokenService", "CreateToken"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn list_pending(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListPendingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListPendingResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.TokenService/ListPending",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.TokenService", "ListPending"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Forgets a pending host: another one can ask under its name.
+        pub async fn reject_pending(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RejectPendingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RejectPendingResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.TokenService/RejectPending",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.TokenService", "RejectPending"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod token_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with TokenServiceServer.
+    pub trait TokenService: std::marker::Send + std::marker::Sync + 'static {
+        fn create_token(
+            &self,
+            request: tonic::Request<super::CreateTokenRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::CreateTokenResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        fn list_pending(
+            &self,
+            request: tonic::Request<super::ListPendingRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListPendingResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Forgets a pending host: another one can ask under its name.
+        fn reject_pending(
+            &self,
+            request: tonic::Request<super::RejectPendingRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::RejectPendingResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    /// For admins; operators, who add hosts, see which ones are pending.
+    #[derive(Debug)]
+    pub struct TokenServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> TokenServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for TokenServiceServer<T>
+    where
+        T: TokenService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.TokenService/CreateToken" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateTokenSvc<T: TokenService>(pub Arc<T>);
+                    impl<
+                        T: TokenService,
+                    > tonic::server::UnaryService<super::CreateTokenRequest>
+                    for CreateTokenSvc<T> {
+                        type Response = super::CreateTokenResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateTokenRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TokenService>::create_token(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateTokenSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.TokenService/ListPending" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListPendingSvc<T: TokenService>(pub Arc<T>);
+                    impl<
+                        T: TokenService,
+                    > tonic::server::UnaryService<super::ListPendingRequest>
+                    for ListPendingSvc<T> {
+                        type Response = super::ListPendingResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListPendingRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TokenService>::list_pending(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListPendingSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.TokenService/RejectPending" => {
+                    #[allow(non_camel_case_types)]
+                    struct RejectPendingSvc<T: TokenService>(pub Arc<T>);
+                    impl<
+                        T: TokenService,
+                    > tonic::server::UnaryService<super::RejectPendingRequest>
+                    for RejectPendingSvc<T> {
+                        type Response = super::RejectPendingResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RejectPendingRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TokenService>::reject_pending(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RejectPendingSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for TokenServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.TokenService";
+    impl<T> tonic::server::NamedService for TokenServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -81,6 +81,7 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Fai
         os_params_secret: SecretOsParams::default(),
         cloud_init: cloud_init::change(&new.parameters.seed)?,
         name: new.name,
+        notes: Default::default(),
         project: new.project,
         primary: new.node.as_ref().map(|nodes| nodes.primary.clone()),
         secondary: new.node.and_then(|nodes| nodes.secondary),

@@ -91,7 +91,10 @@ impl Engine {
         if self.jobs[&id].is_deferred() {
             self.begin_round(id);
         }
-        let text = operation_file(&self.jobs[&id], self.cluster.as_ref(), Some(&prepared.plan));
+        let assumes = self.jobs[&id].submission.context.assumes.as_ref();
+        let assumed = assumes.and_then(|_| self.with_input(id, |given| Ok(given.cluster.clone())).ok());
+        let text =
+            operation_file(&self.jobs[&id], assumed.as_ref().or(self.cluster.as_ref()), Some(&prepared.plan));
         prepared.operation_file = Some(text.into());
         self.job_mut(id).phase = JobPhase::Working { prepared: Box::new(prepared), stage };
     }
@@ -131,7 +134,9 @@ impl Engine {
         let confined = self.confine(id, cluster)?;
         let cluster = confined.as_ref().unwrap_or(cluster);
         let (undone, hosts) = (self.undone_calls(), Some(self.ledger.hosts()));
-        check(CheckInput { cluster, context, local: &self.local, undone: &undone, hosts })
+        let given = CheckInput { cluster, context, local: &self.local, undone: &undone, hosts };
+        let assumed = crate::ops::desired::assume(context.assumes.as_deref().unwrap_or_default(), given)?;
+        check(CheckInput { cluster: assumed.as_ref().unwrap_or(cluster), ..given })
     }
 
     /// Stops a job: at once while it waits, at its next safe point later, not any more after a final step.

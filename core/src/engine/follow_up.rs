@@ -28,7 +28,7 @@ impl FollowUps {
         let (mut current, mut previous_stage) = (None, 0..0);
         // The parent releases its locks, so another job can come between it and a child.
         let mut precondition = parent.context.precondition;
-        for FollowUp { op, after, stage, dry_run } in self.operations {
+        for FollowUp { op, after, stage, dry_run, object, assumes } in self.operations {
             if std::mem::replace(&mut current, stage) != stage {
                 previous_stage = previous_stage.end..submissions.len();
             }
@@ -37,6 +37,8 @@ impl FollowUps {
             (context.caller, context.is_confined) =
                 (parent.context.caller.clone(), parent.context.is_confined);
             context.project = parent.context.project.clone().filter(|_| context.is_confined);
+            context.assumes = assumes.filter(|_| dry_run);
+            precondition.uuid = precondition.uuid.or(object);
             context.precondition = precondition;
             // The first real job advances the serial number.
             precondition.serial = precondition.serial.filter(|_| dry_run);

@@ -211,8 +211,15 @@ impl Engine {
     fn pre_done(&mut self, id: u64, mut reports: Vec<NodeReport>, duration_ms: u64, now: Now) {
         let (prepared, _) = self.jobs[&id].work();
         limit_output(&prepared.policy, &mut reports);
-        let verdict = self.pre_verdict(id, prepared, &reports);
+        let mut verdict = self.pre_verdict(id, prepared, &reports);
         let job = self.job_mut(id);
+        if job.submission.context.assumes.is_some() && !verdict.deferrals.is_empty() {
+            // Rule W6: a denial would keep the step itself from ever waiting.
+            let deferrals = std::mem::take(&mut verdict.deferrals);
+            let text =
+                JobError::of_hooks(ErrorKind::Denied, "the job would be deferred by hooks", deferrals).text();
+            verdict.warnings.push(text.trim_start_matches("denied: ").trim_end().to_owned());
+        }
         let is_stopped = job.canceling || job.interrupted_too_often();
         let defers = !is_stopped && job.is_deferred_by(&verdict);
         job.timings.pre_ms = Some(duration_ms);

@@ -2,7 +2,14 @@
 //!
 //! The parent holds no locks meanwhile. Its children are ordinary jobs, ordered by their dependencies.
 
-use super::{Ending, Engine, ErrorKind, Job, JobBrief, JobError, JobPhase, Level, LogEntry, Now, Outcome};
+use super::{
+    DEPENDS_MAX, Dependency, Ending, Engine, ErrorKind, Job, JobBrief, JobError, JobPhase, Level, LogEntry,
+    Now, Outcome, Submission,
+};
+use crate::{
+    access::ProjectRef,
+    ops::{CheckInput, Op},
+};
 
 impl Job {
     /// Whether it only waits for its children.
@@ -17,6 +24,7 @@ impl Engine {
         let job = &self.jobs[&id];
         let (prepared, _) = job.work();
         if !prepared.plan.awaits_follow_ups || prepared.plan.follow_ups.is_empty() {
+            self.report_object(id);
             return self.finish(id, Outcome::Success, now);
         }
         let prepared = Box::new(prepared.clone());
@@ -79,7 +87,37 @@ impl Engine {
             None => self.finished.get(child).map(|brief| JobBrief::clone(brief)),
         };
         let children: Vec<JobBrief> = self.jobs[&id].children.iter().filter_map(brief).collect();
+        if children.iter().any(|child| child.committed) {
+            self.report_object(id);
+        }
         self.finish(id, outcome_of(&children), now);
+    }
+
+    /// Puts the UUID of a described object into the job's result.
+    fn report_object(&mut self, id: u64) {
+        let Submission { op, context, .. } = &self.jobs[&id].submission;
+        let Some((name, cluster)) = op.described_name().zip(self.cluster.as_ref()) else { return };
+        let given = CheckInput { cluster, context, local: &self.local, undone: &[], hosts: None };
+        let find = |name: &str| given.version_of(op.object_kind(), name);
+        if let Some((uuid, _)) = find(&op.target()).or_else(|| find(name)) {
+            self.job_mut(id).result.insert("uuid".to_owned(), uuid.to_string());
+        }
+    }
+
+    /// Lists the unfinished applications of a description to the same object. They hold no locks, so a new one that did
+    /// not wait for them would repeat their steps, and for example add a disk twice.
+    pub fn earlier_applications(&self, op: &Op, confined_to: Option<&ProjectRef>) -> Vec<Dependency> {
+        let Some(name) = op.described_name() else { return Vec::new() };
+        let is_rival = |other: &&Submission| {
+            !other.dry_run
+                && other.op.row().op_id == op.row().op_id
+                && (other.op.target() == op.target() || other.op.described_name() == Some(name))
+                && confined_to.is_none_or(|own| other.context.project.as_ref() == Some(own))
+        };
+        let rivals =
+            self.jobs.values().rev().filter(|job| !job.over()).map(|job| &job.submission).filter(is_rival);
+        let endings = [Ending::Success, Ending::Error, Ending::Canceled];
+        rivals.take(DEPENDS_MAX).map(|it| Dependency { job: it.id, endings: endings.into() }).collect()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{InstanceAdd, Op, Submitter, UserModify, backup, lookup};
+use super::{InstanceAdd, InstanceApply, Op, Submitter, UserModify, backup, lookup};
 use crate::{
     access::{Caller, CallerKind, Denial, Need, Principal, Project, ProjectRef},
     certificates::ClientRole::{self, Admin, Operator},
@@ -95,6 +95,11 @@ impl Op {
         });
         let visible = reduced.as_ref().unwrap_or(cluster);
         self.write_out_names(visible);
+        if let Op::InstanceApply(op) = self {
+            let project = op.choose_project(cluster, who)?;
+            who.require(Need::Project(project.uuid, Operator), &self.title())?;
+            return Ok(Some(project.to_ref()));
+        }
         for name in self.used_instances() {
             lookup::instance(visible, &name).map_err(Denial::Unknown)?;
         }
@@ -118,6 +123,20 @@ impl Op {
             |name| cluster.instances.get(name).is_some_and(|it| who.rights.role_in(it.project).is_some());
         let names = self.used_instances();
         !self.reads_backups() && names.iter().all(is_own)
+    }
+}
+
+impl InstanceApply {
+    /// Returns the project to which a team's job is confined. Its steps are authorized when they are known.
+    fn choose_project<'a>(&self, cluster: &'a Cluster, who: &Principal) -> Result<&'a Project, Denial> {
+        let instance =
+            cluster.instances.get(self.present_name()).filter(|it| who.rights.role_in(it.project).is_some());
+        let any = || cluster.projects().find(|it| self.absent && who.rights.allow(Some(it.uuid), Operator));
+        match (instance.and_then(|it| cluster.project(it.project)), &self.description.project) {
+            (Some(project), _) => Ok(project),
+            (None, Some(name)) => cluster.visible_project(&who.rights, name).map_err(Denial::Unknown),
+            (None, None) => any().map_or_else(|| only_project(cluster, who), Ok),
+        }
     }
 }
 

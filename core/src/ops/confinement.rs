@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Op, PlacementOptions, Submitter, volumes};
+use super::{CheckInput, Op, PlacementOptions, Submitter, volumes};
 use crate::{
     access::{Denial, Project},
     change::Change,
@@ -18,6 +18,18 @@ fn forbidden(what: &str) -> Denial {
 }
 
 impl Op {
+    /// Refuses a step of a description that the caller could not have submitted itself.
+    pub(super) fn check_as_child(&self, given: CheckInput<'_>) -> Result<(), Denial> {
+        if self.submitter() == Submitter::Admin {
+            return Err(Denial::Forbidden(format!("this {} requires the role admin", self.title())));
+        }
+        let Some(own) = given.context.project.as_ref().filter(|_| given.context.is_confined) else {
+            return Ok(());
+        };
+        let project = given.cluster.project(own.uuid).ok_or_else(|| forbidden(&self.title()))?;
+        self.check_confined_fields().and_then(|()| self.check_confined_values(given.cluster, project))
+    }
+
     /// Returns the operations that a request contains.
     fn parts(&self) -> Vec<Op> {
         if let Op::InstanceRebuild(op) = self {

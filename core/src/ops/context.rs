@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{PendingAddresses, Precondition, Repair};
+use super::{Op, PendingAddresses, Precondition, Repair};
 use crate::{
     access::{Caller, ProjectRef},
     devices::Mac,
@@ -71,6 +71,9 @@ pub struct SubmitContext {
     pub is_confined: bool,
     #[serde(default, skip_serializing_if = "Precondition::is_empty")]
     pub precondition: Precondition,
+    /// Set in the dry run of a description's step: the earlier steps, whose effects its check and its hooks see.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assumes: Option<Vec<Op>>,
     /// Filled in by the engine for each check, and not stored.
     #[serde(skip)]
     pub pending_addresses: PendingAddresses,

@@ -3,12 +3,14 @@
 
 mod backups;
 mod clones;
+mod creations;
 mod guest_setup;
 mod storage;
 mod teams;
 
 pub use self::backups::{schedule_name, with_backups, with_snapshot};
 pub use self::clones::clones;
+pub use self::creations::creations;
 pub use self::guest_setup::{SECRET, cloud_init, image, private_params, with_image};
 pub use self::storage::{ceph_on_offline_node, in_pool, pool, with_pools};
 pub use self::teams::{BLUE, label, with_team};

@@ -51,6 +51,7 @@ mod cluster;
 mod condition;
 mod confinement;
 mod context;
+pub mod desired;
 mod disk;
 pub mod examples;
 mod full_names;
@@ -513,6 +514,8 @@ operations! {
     access::token_add::TokenAdd,
     access::token_remove::TokenRemove,
     access::oidc_set::OidcSet,
+    instance::apply::InstanceApply,
+    network::apply::NetworkApply,
 }
 
 pub use access::project_settings::ProjectSettings;

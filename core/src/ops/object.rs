@@ -31,6 +31,14 @@ impl Op {
         }
     }
 
+    /// Returns the name in its description, if it applies one.
+    pub fn described_name(&self) -> Option<&str> {
+        if let Op::NetworkApply(op) = self {
+            return Some(op.name.as_str());
+        }
+        if let Op::InstanceApply(op) = self { Some(op.name.as_str()) } else { None }
+    }
+
     /// Returns the cause of its refusal, which concerns its target unless it names another object.
     pub fn cause_of(&self, refusal: &Refusal) -> Cause {
         if refusal.cause.object.is_some() {

@@ -103,6 +103,12 @@ pub struct FollowUp {
     /// Whether it only checks that a later stage could run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
+    /// The UUID that its target must have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object: Option<uuid::Uuid>,
+    /// See [`super::SubmitContext::assumes`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assumes: Option<Vec<Op>>,
 }
 
 impl FollowUp {
@@ -111,7 +117,7 @@ impl FollowUp {
 
     /// Returns a follow-up that waits for no other.
     pub fn new(op: impl Into<Op>) -> Self {
-        FollowUp { op: op.into(), after: None, stage: None, dry_run: false }
+        FollowUp { op: op.into(), after: None, stage: None, dry_run: false, object: None, assumes: None }
     }
 
     /// Splits follow-ups into their stages.

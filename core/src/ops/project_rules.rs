@@ -54,6 +54,9 @@ impl Op {
 
     /// Lists the existing instances that it changes or copies.
     pub(crate) fn used_instances(&self) -> Vec<InstanceName> {
+        if self.described_name().is_some() {
+            return Vec::new();
+        }
         if let Op::TagsSet(TagsSet { object, .. }) | Op::TagsDel(TagsDel { object, .. }) = self {
             return if let TagObject::Instance(name) = object { vec![name.clone()] } else { Vec::new() };
         }
@@ -65,6 +68,12 @@ impl Op {
 
     /// Returns the project that it concerns, if there is exactly one.
     pub fn project<'a>(&self, cluster: &'a Cluster) -> Option<&'a Project> {
+        if let Op::InstanceApply(op) = self {
+            return match (cluster.instances.get(op.present_name()), &op.description.project) {
+                (None, Some(name)) => cluster.project_named(name).ok(),
+                (instance, _) => cluster.project(instance.map_or(DEFAULT_PROJECT, |it| it.project)),
+            };
+        }
         let mut all: Vec<_> = match (self.selected_backups(), self.creations()) {
             (Some((node, name)), _) => {
                 let exports = cluster.exports_named(name.as_str(), node);

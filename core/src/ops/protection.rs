@@ -26,7 +26,11 @@ pub(super) fn check(
     let loses_disk =
         |after: &Instance| before.disks.iter().any(|disk| after.disks.iter().all(|it| it.id != disk.id));
     let discards = DESTRUCTIVE.iter().any(|it| it.op_id == row.op_id) || plan.claim().is_some_and(loses_disk);
-    if discards && cluster.be_of(before).protected {
+    if discards { refuse_protected(cluster, before) } else { Ok(()) }
+}
+
+pub(super) fn refuse_protected(cluster: &Cluster, before: &Instance) -> Result<(), Refusal> {
+    if cluster.be_of(before).protected {
         return Err(Refusal::protected(format!(
             "it is protected: first run gnt-instance modify -B protected=false {}",
             before.name

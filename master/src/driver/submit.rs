@@ -139,7 +139,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         if is_same { Ok(job) } else { Err(SubmitRefusal::ReusedId { id: first.request_id, job }) }
     }
 
-    fn take_submission(&mut self, request: Request) -> Result<u64, SubmitRefusal> {
+    fn check_queue_takes(&self, request: &Request) -> Result<(), SubmitRefusal> {
         self.engine.admit(request.is_by_admin)?;
         if let Some(project) = &request.confined_to {
             let active = self.engine.jobs().filter(|job| !job.over()).map(|job| &job.submission.context);
@@ -152,7 +152,13 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
         if self.queue.drained && !request.op.properties().revokes {
             return Err(SubmitRefusal::Drained);
         }
-        let depends = self.open_dependencies(&request.depends)?;
+        Ok(())
+    }
+
+    fn take_submission(&mut self, request: Request) -> Result<u64, SubmitRefusal> {
+        self.check_queue_takes(&request)?;
+        let mut depends = self.open_dependencies(&request.depends)?;
+        depends.extend(self.engine.earlier_applications(&request.op, request.confined_to.as_ref()));
         let (priority, repair) = if let Some(job) = request.op.properties().repairs {
             (Priority::FIRST, Some(self.repair(job, &request)?))
         } else {

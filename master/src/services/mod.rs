@@ -23,6 +23,7 @@ mod audit;
 mod backup;
 mod command;
 mod console;
+mod desired_state;
 mod directory;
 mod explain;
 mod groups;
@@ -55,14 +56,14 @@ use std::sync::Arc;
 
 use muster_proto::v1::{
     access_service_server::AccessServiceServer, backup_service_server::BackupServiceServer,
-    command_service_server::CommandServiceServer, health_service_server::HealthServiceServer,
-    hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
-    image_service_server::ImageServiceServer, job_filter_service_server::JobFilterServiceServer,
-    job_service_server::JobServiceServer, login_service_server::LoginServiceServer,
-    notification_service_server::NotificationServiceServer, operation_service_server::OperationServiceServer,
-    placement_service_server::PlacementServiceServer, query_service_server::QueryServiceServer,
-    schedule_service_server::ScheduleServiceServer, summary_service_server::SummaryServiceServer,
-    watcher_service_server::WatcherServiceServer,
+    command_service_server::CommandServiceServer, desired_state_service_server::DesiredStateServiceServer,
+    health_service_server::HealthServiceServer, hook_runs_service_server::HookRunsServiceServer,
+    hook_set_service_server::HookSetServiceServer, image_service_server::ImageServiceServer,
+    job_filter_service_server::JobFilterServiceServer, job_service_server::JobServiceServer,
+    login_service_server::LoginServiceServer, notification_service_server::NotificationServiceServer,
+    operation_service_server::OperationServiceServer, placement_service_server::PlacementServiceServer,
+    query_service_server::QueryServiceServer, schedule_service_server::ScheduleServiceServer,
+    summary_service_server::SummaryServiceServer, watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -90,6 +91,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(WatcherServiceServer::new(watcher))
         .add_service(ScheduleServiceServer::new(schedules::Schedules(term.clone())))
         .add_service(PlacementServiceServer::new(placement::Placement(term.clone())))
+        .add_service(DesiredStateServiceServer::new(desired_state::DesiredState(term.clone())))
         .add_service(QueryServiceServer::new(queries))
         .add_service(SummaryServiceServer::new(summary::Summaries(term.clone())))
         .add_service(HookSetServiceServer::new(hookset::HookSetsGrpc(term.hook_sets.clone())))

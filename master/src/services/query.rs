@@ -49,6 +49,47 @@ pub(crate) struct Queries {
     pub(crate) master: Arc<Master>,
 }
 
+/// Describes instances, with what their nodes last reported.
+pub(super) fn instance_infos(
+    term: &LeaderState,
+    call: &Call,
+    cluster: &Cluster,
+    instances: Vec<&Instance>,
+    agents: &BTreeMap<uuid::Uuid, v1::AgentReport>,
+) -> Vec<v1::InstanceInfo> {
+    let running = RunningGuests::new(&term.handle, cluster);
+    let blocked = blocked_locks(&term.handle);
+    let readiness = Readiness::new(&term.recovery, &term.watcher, &term.handle, cluster);
+    let instances = instances.into_iter().map(|instance| {
+        let mut info = convert::instance_info(cluster, instance);
+        info.status = running.status(cluster, instance).to_owned();
+        fill_mirrors(&mut info, cluster, instance, running.mirrors(instance));
+        let guest = running.state(instance);
+        fill_sync_bytes(&mut info, guest);
+        info.crash_cause = running.crash_cause(instance).unwrap_or_default();
+        let age = term.handle.nodes.state(&instance.primary).map(|(_, age)| age);
+        let guest = guest.and_then(|guest| Some((guest, decode_spec(&guest.spec)?)));
+        info.running = guest.map(|(guest, spec)| v1::RunningGuest {
+            io_error: reports::io_error(guest),
+            stats: reports::stats(guest, age.unwrap_or_default()),
+            disk_io: reports::disk_io(guest),
+            vnc_address: running.vnc_address(instance).map(|it| it.to_string()).unwrap_or_default(),
+            agent: agents.get(&instance.uuid).cloned(),
+            ..convert::running_guest(cluster, instance, spec)
+        });
+        info.guest_state = running.run_state(instance).into();
+        info.recovery = readiness.info(instance);
+        let restart = term.watcher.restart_info(&term.handle, cluster, instance);
+        info.restart = restart.map(bounded_restart);
+        info.state_age_ms = age.map(millis);
+        info.blocked_by = blocked.get(&format!("instance:{}", instance.name)).copied();
+        info
+    });
+    let mut instances = Vec::from_iter(instances);
+    reduced::instances(call, &mut instances);
+    instances
+}
+
 impl QueryService for Queries {
     async fn get_cluster(
         &self,
@@ -118,36 +159,7 @@ impl QueryService for Queries {
         // After the wait, in which jobs went on: what nodes say is never older than this.
         let cluster = call.cluster()?;
         let instances = instances_named(&cluster, &wanted.names)?;
-        let running = RunningGuests::new(&self.term.handle, &cluster);
-        let blocked = blocked_locks(&self.term.handle);
-        let readiness = Readiness::new(&self.term.recovery, &self.term.watcher, &self.term.handle, &cluster);
-        let instances = instances.into_iter().map(|instance| {
-            let mut info = convert::instance_info(&cluster, instance);
-            info.status = running.status(&cluster, instance).to_owned();
-            fill_mirrors(&mut info, &cluster, instance, running.mirrors(instance));
-            let guest = running.state(instance);
-            fill_sync_bytes(&mut info, guest);
-            info.crash_cause = running.crash_cause(instance).unwrap_or_default();
-            let age = self.term.handle.nodes.state(&instance.primary).map(|(_, age)| age);
-            let guest = guest.and_then(|guest| Some((guest, decode_spec(&guest.spec)?)));
-            info.running = guest.map(|(guest, spec)| v1::RunningGuest {
-                io_error: reports::io_error(guest),
-                stats: reports::stats(guest, age.unwrap_or_default()),
-                disk_io: reports::disk_io(guest),
-                vnc_address: running.vnc_address(instance).map(|it| it.to_string()).unwrap_or_default(),
-                agent: agents.get(&instance.uuid).cloned(),
-                ..convert::running_guest(&cluster, instance, spec)
-            });
-            info.guest_state = running.run_state(instance).into();
-            info.recovery = readiness.info(instance);
-            let restart = self.term.watcher.restart_info(&self.term.handle, &cluster, instance);
-            info.restart = restart.map(bounded_restart);
-            info.state_age_ms = age.map(millis);
-            info.blocked_by = blocked.get(&format!("instance:{}", instance.name)).copied();
-            info
-        });
-        let mut instances = Vec::from_iter(instances);
-        reduced::instances(&call, &mut instances);
+        let instances = instance_infos(&self.term, &call, &cluster, instances, &agents);
         Ok(Response::new(v1::ListInstancesResponse { instances }))
     }
 

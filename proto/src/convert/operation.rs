@@ -1,6 +1,7 @@
 //! Converts operations between protobuf and core types. A client's request is parsed here, once.
 
 mod by_hand;
+pub mod desired;
 mod instance;
 mod short_forms;
 mod workflows;
@@ -212,7 +213,7 @@ operations! {
     NodeRemove { name }
     NodeRoll { name, chain }
     OidcSet { provider }
-    OsAdd { name, node, upload, content }
+    OsAdd { name, node, upload, content, source_sha256 }
     OsRemove { name }
     ProjectAdd { name, settings }
     ProjectModify { name, settings }
@@ -234,7 +235,8 @@ operations! {
     UserRemove { name };
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
-        BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile
+        BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile,
+        InstanceApply, NetworkApply
 }
 
 #[cfg(test)]

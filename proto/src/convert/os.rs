@@ -36,6 +36,17 @@ impl TryFrom<v1::ImageContent> for ImageContent {
     }
 }
 
+impl Field for Sha256Hex {
+    type Wire = String;
+    fn read(field: &'static str, wire: String) -> Result<Self, WireError> {
+        Sha256Hex::parse(&wire)
+            .ok_or_else(|| WireError::wrong(field, &wire, "expected 64 hexadecimal digits"))
+    }
+    fn write(self) -> String {
+        self.to_string()
+    }
+}
+
 impl Field for ImageContent {
     type Wire = Option<v1::ImageContent>;
     fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
@@ -47,20 +58,29 @@ impl Field for ImageContent {
 }
 
 impl From<OsImage> for v1::OsImage {
-    fn from(OsImage { uuid, name, content, created_ms }: OsImage) -> Self {
-        v1::OsImage { uuid: uuid.write(), name: name.write(), content: content.write(), created_ms }
+    fn from(OsImage { uuid, name, content, created_ms, source_sha256 }: OsImage) -> Self {
+        v1::OsImage {
+            uuid: uuid.write(),
+            name: name.write(),
+            content: content.write(),
+            created_ms,
+            source_sha256: source_sha256.write(),
+        }
     }
 }
 
 impl TryFrom<v1::OsImage> for OsImage {
     type Error = WireError;
 
-    fn try_from(v1::OsImage { uuid, name, content, created_ms }: v1::OsImage) -> Result<Self, WireError> {
+    fn try_from(
+        v1::OsImage { uuid, name, content, created_ms, source_sha256 }: v1::OsImage,
+    ) -> Result<Self, WireError> {
         Ok(OsImage {
             uuid: Field::read("image.uuid", uuid)?,
             name: Field::read("image.name", name)?,
             content: Field::read("image.content", content)?,
             created_ms,
+            source_sha256: Field::read("image.source_sha256", source_sha256)?,
         })
     }
 }

@@ -49,7 +49,7 @@ fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
     if let Some(Value::Object(provider)) = fields.get_mut("provider") {
         provider.remove("ca_pem");
     }
-    for name in ["defaults", "reinstall"] {
+    for name in ["defaults", "reinstall"].into_iter().chain(op.described_name().map(|_| "description")) {
         if let Some(Value::Object(nested)) = fields.remove(name) {
             fields.extend(nested);
         }
@@ -87,6 +87,12 @@ fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
     }
     let (disks, nics) = if let Op::InstanceAdd(add) = op {
         (indexed(&add.disks), indexed(&add.nics))
+    } else if let Op::InstanceApply(apply) = op {
+        let described = &apply.description;
+        (
+            indexed(described.disks.as_deref().unwrap_or_default()),
+            indexed(described.nics.as_deref().unwrap_or_default()),
+        )
     } else if let Op::InstanceModify(modify) = op {
         (
             modify.disks.iter().map(ToString::to_string).collect(),

@@ -44,7 +44,7 @@ const RULES: [(Rule, &str); 7] = [
          GetStatus WatchEvents",
     ),
     (Rule::Read, "GetJob FollowJob"),
-    (Rule::Use, "Submit CancelJob RetryJob InstanceConsole InstanceScreen GetInstanceLog"),
+    (Rule::Use, "Submit PlanChange CancelJob RetryJob InstanceConsole InstanceScreen GetInstanceLog"),
     (
         Rule::ClusterReader,
         "GetQueue ListJobFilters GetWatcher CompareWithNodes PlanBalance GetCapacity ExportState \
@@ -63,7 +63,7 @@ const RULES: [(Rule, &str); 7] = [
 ];
 
 const TEAM_OPERATIONS: &str = "BACKUP_EXPORT BACKUP_REMOVE BACKUP_VERIFY INSTANCE_ADD INSTANCE_GROW_DISK INSTANCE_MODIFY \
-    INSTANCE_MULTI_ALLOC INSTANCE_REBOOT INSTANCE_REBUILD INSTANCE_REINSTALL \
+    INSTANCE_APPLY INSTANCE_MULTI_ALLOC INSTANCE_REBOOT INSTANCE_REBUILD INSTANCE_REINSTALL \
     INSTANCE_REMOVE INSTANCE_RENAME INSTANCE_ROLLBACK INSTANCE_SHUTDOWN \
     INSTANCE_SNAPSHOT INSTANCE_SNAPSHOT_REMOVE INSTANCE_START TAGS_DEL TAGS_SET";
 const OTHER_OPERATIONS: &str = "ADD_NODE BACKUP_SCHEDULE_ADD BACKUP_SCHEDULE_MODIFY BACKUP_SCHEDULE_REMOVE \
@@ -80,7 +80,7 @@ const OTHER_OPERATIONS: &str = "ADD_NODE BACKUP_SCHEDULE_ADD BACKUP_SCHEDULE_MOD
     NODE_MAINTENANCE NODE_MIGRATE NODE_MODIFY NODE_RECOVER NODE_REJOIN NODE_ROLL \
     OIDC_SET OS_ADD OS_MODIFY OS_REMOVE PROJECT_ADD PROJECT_MODIFY PROJECT_REMOVE \
     REMOVE_NODE STORAGE_ADD STORAGE_MODIFY STORAGE_REMOVE TOKEN_ADD TOKEN_REMOVE \
-    USER_ADD USER_MODIFY USER_REMOVE";
+    NETWORK_APPLY USER_ADD USER_MODIFY USER_REMOVE";
 
 fn lists(list: &str, name: &str) -> bool {
     list.split_whitespace().any(|it| it == name)
@@ -112,6 +112,14 @@ fn callers(cluster: &Cluster) -> [String; 5] {
 
 fn submission(op: Op) -> Vec<u8> {
     v1::SubmitRequest { operation: Some(op.into()), dry_run: true, ..Default::default() }.encode_to_vec()
+}
+
+/// Asks for an instance by its UUID alone.
+fn plan_request(uuid: String) -> Vec<u8> {
+    let description = Some(v1::InstanceDescription { name: "x".to_owned(), ..Default::default() });
+    let change =
+        v1::plan_change_request::Change::Instance(v1::InstanceApply { description, ..Default::default() });
+    v1::PlanChangeRequest { change: Some(change), uuid: Some(uuid) }.encode_to_vec()
 }
 
 /// Makes a call as each caller, checks that nothing leaks, and returns who was let through.
@@ -147,6 +155,7 @@ fn every_method_follows_its_rule_and_shows_nothing_of_another_project() {
         let rule = rule.unwrap_or_else(|| panic!("{path} has no rule in this test")).0;
         let message = match rule {
             Rule::Use if method == "Submit" => submission(ops::InstanceStart::new(label("web1")).into()),
+            Rule::Use if method == "PlanChange" => plan_request(cluster.instance("crimson1").uuid),
             Rule::Read | Rule::Use if service == "JobService" => {
                 v1::GetJobRequest { id: job }.encode_to_vec()
             }
@@ -203,6 +212,8 @@ fn operations() -> Vec<Op> {
     for op in &mut all {
         if let Op::InstanceAdd(add) = op {
             add.project = Some(label(MARKER));
+        } else if let Op::InstanceApply(apply) = op {
+            apply.description.project = Some(label(MARKER));
         } else if let Op::InstanceMultiAlloc(batch) = op {
             batch.instances.iter_mut().for_each(|add| add.project = Some(label(MARKER)));
         }

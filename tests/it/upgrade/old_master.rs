@@ -36,9 +36,11 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         "DefaultsChange.copy_bandwidth",
         "DisksReplace.auto",
         "InstanceAdd.clone_of",
+        "InstanceAdd.notes",
         "InstanceAdd.project",
         "InstanceModify.notes",
         "InstanceModify.project",
+        "OsAdd.source_sha256",
         "SubmitRequest.copy_bandwidth",
         "SubmitRequest.precondition",
     ];

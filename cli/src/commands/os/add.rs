@@ -32,7 +32,13 @@ pub(super) async fn run(
         note(&format!("warning: image {name}: {warning}"));
     }
     let staged = v1::DiscardUploadRequest { node: node.clone(), upload: upload.clone() };
-    let add = v1::operation::Operation::OsAdd(v1::OsAdd { name: name.to_string(), node, upload, content });
+    let add = v1::operation::Operation::OsAdd(v1::OsAdd {
+        name: name.to_string(),
+        node,
+        upload,
+        content,
+        source_sha256: None,
+    });
     let id = match operation::submit(&master, v1::Operation { operation: Some(add) }, flags).await {
         Ok(id) => id,
         // The job may exist although the response was lost.

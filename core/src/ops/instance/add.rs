@@ -16,6 +16,7 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Export, Instance},
     names::{InstanceName, NodeName, OsName},
+    notes::Notes,
     ops::{
         CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind, OpenRoles, Operation,
         OsNodes, OsUse, PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks,
@@ -84,6 +85,8 @@ pub struct InstanceAdd {
     /// `None` for that of its source, or else the default one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<crate::names::ProjectName>,
+    #[serde(default, skip_serializing_if = "Notes::is_empty")]
+    pub notes: Notes,
 }
 
 /// The result of the check: the new instance (not yet started) and the source of an import or a clone.
@@ -163,7 +166,7 @@ fn bare_instance(
         serial: 1,
         next_mirror_id: plan_parts::MIRROR_ID_FIRST,
         recovered_ms: Vec::new(),
-        notes: Default::default(),
+        notes: op.notes.clone(),
         generation: 0,
         disks_active: false,
         snapshots: Vec::new(),
@@ -200,6 +203,7 @@ impl InstanceAdd {
             placement: Default::default(),
             pool: None,
             project: None,
+            notes: Notes::default(),
         }
     }
 
@@ -287,44 +291,6 @@ fn add_devices(
     draft.check_mirrorable()
 }
 
-/// Returns examples with several disks and NICs.
-fn device_examples() -> [(Cluster, InstanceAdd); 5] {
-    let many = InstanceAdd {
-        disks: examples::devices(&["0:size=64,name=root", "1:size=32", "2:size=16,name=data"]),
-        nics: examples::devices(&[
-            "0:network=lan,ip=pool",
-            "1:network=lan,ip=pool",
-            "2:link=br7,vlan=7,name=dmz",
-        ]),
-        hv: examples::params("cpu_type=host"),
-        be: examples::params("memory=1G,vcpus=2"),
-        ..examples::instance_add(DiskTemplate::Mirror, Some("node3"))
-    };
-    let os = Some(OsName::parse("debian").expect("a good name"));
-    let empty = InstanceAdd { nics: Vec::new(), no_nics: true, no_install: true, os, ..many.clone() };
-    let source = Some(ImportSource::new(examples::node_name("node2"), "web1".to_owned()));
-    let import = InstanceAdd { disks: examples::devices(&["2:size=16"]), source, ..many.clone() };
-    let cloud = InstanceAdd {
-        project: Some(examples::label("default")),
-        os: Some(examples::image().name),
-        hv: examples::params("firmware=uefi"),
-        cloud_init: examples::cloud_init(),
-        ..many.clone()
-    };
-    let cluster = examples::with_image(examples::networked());
-    let cluster = Cluster { hypervisor: crate::hypervisor::HypervisorKind::Qemu, ..cluster };
-    let pooled = InstanceAdd {
-        disks: examples::devices(&[
-            "0:size=64,vg=xenvg",
-            "1:size=32,pool=ceph",
-            "2:size=16,provider=san,tier=1",
-            "3:size=8,vg=xenvg,adopt=old",
-        ]),
-        ..many.clone()
-    };
-    [many, empty, import, cloud, pooled].map(|op| (examples::with_pools(cluster.clone()), op))
-}
-
 impl Operation for InstanceAdd {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_ADD",
@@ -350,6 +316,7 @@ impl Operation for InstanceAdd {
             "clone_of",
             "placement",
             "project",
+            "notes",
         ]),
         command: "gnt-instance add, gnt-backup import",
         hooks1: Some(HookRow::both("instance-add", "OP_INSTANCE_CREATE", hooks::INSTANCE_NODES)),
@@ -589,7 +556,7 @@ impl Operation for InstanceAdd {
         let shared = examples::instance_add(DiskTemplate::SharedFile, None);
         all.push((examples::cluster(), examples::context(), shared));
         all.extend(
-            device_examples()
+            examples::creations()
                 .into_iter()
                 .chain(examples::clones())
                 .map(|(cluster, op)| (cluster, examples::context(), op)),

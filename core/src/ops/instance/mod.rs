@@ -1,6 +1,7 @@
 //! Operations on instances.
 
 pub(super) mod add;
+pub(super) mod apply;
 pub(super) mod clone;
 mod conversion;
 pub(super) mod disks;

@@ -29,6 +29,9 @@ use crate::{
     storage::{PoolName, VolumeId},
 };
 
+/// The start of the warning that a change needs a restart.
+pub(in crate::ops) const PENDING: &str = "these changes take effect at the next start";
+
 /// The operation that modifies an instance. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceModify {
@@ -241,7 +244,7 @@ fn pending_warning(
     let fields: Vec<String> = pending.into_iter().map(|change| change.field).collect();
     (!fields.is_empty()).then(|| {
         let (name, fields) = (&after.name, fields.join(", "));
-        format!("these changes take effect at the next start (gnt-instance reboot -t full {name}): {fields}")
+        format!("{PENDING} (gnt-instance reboot -t full {name}): {fields}")
     })
 }
 

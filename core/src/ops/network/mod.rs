@@ -2,6 +2,7 @@
 
 pub(super) mod add;
 pub(super) mod allocation;
+pub(super) mod apply;
 pub(super) mod connect;
 pub(super) mod disconnect;
 pub(super) mod modify;

@@ -13,7 +13,7 @@ use crate::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples,
         lookup, plan_parts,
     },
-    os_image::{IMAGES_MAX, ImageContent, ImageFormat, OsImage},
+    os_image::{IMAGES_MAX, ImageContent, ImageFormat, OsImage, Sha256Hex},
 };
 
 /// The operation that adds an image. Its last three fields come from the response to the upload.
@@ -24,6 +24,9 @@ pub struct OsAdd {
     pub node: NodeName,
     pub upload: Uuid,
     pub content: ImageContent,
+    /// The digest of the file as it was sent, if the client gave it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_sha256: Option<Sha256Hex>,
 }
 
 impl OsAdd {
@@ -86,6 +89,7 @@ impl Operation for OsAdd {
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
             name: self.name.clone(),
             content: self.content.clone(),
+            source_sha256: self.source_sha256.clone(),
             created_ms: given.context.now_ms,
         })
     }
@@ -108,7 +112,13 @@ impl Operation for OsAdd {
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
         let OsImage { name, content, .. } = examples::image();
-        let op = OsAdd { name, node: examples::node_name("node1"), upload: Uuid::from_u128(0x1a9e), content };
+        let op = OsAdd {
+            name,
+            node: examples::node_name("node1"),
+            upload: Uuid::from_u128(0x1a9e),
+            content,
+            source_sha256: None,
+        };
         vec![(examples::cluster(), examples::context(), op)]
     }
 }

@@ -60,6 +60,8 @@ fn rows_without_hooks_in_version_2_run_none() {
         "OP_TOKEN_ADD",
         "OP_TOKEN_REMOVE",
         "OP_OIDC_SET",
+        "OP_INSTANCE_APPLY",
+        "OP_NETWORK_APPLY",
     ];
     assert_eq!(without, expected);
     for (op, prepared) in prepared() {

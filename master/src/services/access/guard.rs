@@ -46,7 +46,7 @@ fn recorded(path: &str) -> Recorded {
     match (method(path), roles_for(path).and_then(Roles::need)) {
         ("Submit", _) => Recorded::Failures,
         ("Login" | "Logout" | "ReportLogin", _) => Recorded::All,
-        ("ListPending" | "CheckImageName" | "SearchAudit" | "ListTargets", _)
+        ("ListPending" | "CheckImageName" | "SearchAudit" | "ListTargets" | "PlanChange", _)
         | (_, None | Some(Need::Cluster(ClientRole::Reader) | Need::Somewhere(ClientRole::Reader))) => {
             Recorded::Denials
         }

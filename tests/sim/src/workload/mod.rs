@@ -247,6 +247,7 @@ impl Simulation {
             os_params_secret: Default::default(),
             placement: Default::default(),
             pool: None,
+            notes: Default::default(),
             project: None,
         };
         match self.any_instance(cluster).filter(|_| add.source.is_none() && self.context.random.permille(200))

@@ -59,7 +59,9 @@ pub(crate) async fn upload(
     while stored.is_err() && !body.is_end_stream() && next_data(&mut body).await?.is_some() {}
     let v1::UploadImageResponse { node, upload, content, warnings } = stored?.into_inner();
     // In a task, so that a browser that leaves now does not strand the file.
-    let job = tokio::spawn(add(master.clone(), v1::OsAdd { name, node, upload, content })).await;
+    let job =
+        tokio::spawn(add(master.clone(), v1::OsAdd { name, node, upload, content, source_sha256: None }))
+            .await;
     let job = job.map_err(|error| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))??;
     Ok(whole(JSON, json!({ "job": job, "warnings": warnings }).to_string()))
 }

@@ -1,0 +1,128 @@
+//! Descriptions of instances and networks. An unset field is neither compared nor changed.
+
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    change::{Change, IpChange},
+    cloud_init::CloudInitChange,
+    devices::{DiskSettings, MacRequest, NicSettings},
+    disk_template::DiskTemplate,
+    model::{Cluster, Disk, Instance, Nic},
+    names::{GroupName, NodeName, OsName, ProjectName},
+    networks::{Connection, MacPrefix, Network, Subnet, Subnet6},
+    notes::Notes,
+    params::{BeParams, HvParams, OsParams, ParamChange, Params},
+    storage::VolumeRequest,
+    tags::Tags,
+};
+
+/// The desired state of an instance, without its name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct InstanceDescription {
+    pub project: Option<ProjectName>,
+    pub os: Option<OsName>,
+    pub template: Option<DiskTemplate>,
+    pub node: Option<NodeName>,
+    pub running: Option<bool>,
+    pub disks: Option<Vec<DiskSettings>>,
+    pub nics: Option<Vec<NicSettings>>,
+    pub hv: ParamChange<HvParams>,
+    pub be: ParamChange<BeParams>,
+    pub os_params: ParamChange<OsParams>,
+    pub tags: Option<Tags>,
+    pub cloud_init: CloudInitChange,
+    pub notes: Option<Notes>,
+}
+
+impl InstanceDescription {
+    /// The backend parameters that have a field of their own on the wire, with that field.
+    pub const SHORT_FORMS: [(&str, &str); 3] =
+        [("maxmem", "memory"), ("vcpus", "vcpus"), ("protected", "protected")];
+
+    /// Describes an instance as it is, without its user data.
+    pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
+        let mut be = cluster.be_of(instance).to_map();
+        be.retain(|name, _| Self::SHORT_FORMS.iter().any(|(short, _)| short == name));
+        let own = instance.params.be.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let be = be.into_iter().map(|(name, value)| (name.to_string(), value)).chain(own);
+        let ssh_keys = instance.cloud_init.iter().flat_map(|seed| seed.ssh_keys.clone()).collect();
+        InstanceDescription {
+            project: cluster.project(instance.project).map(|project| project.name.clone()),
+            os: Some(instance.os.clone()),
+            template: Some(instance.template),
+            node: Some(instance.primary.clone()),
+            running: Some(instance.up),
+            disks: Some(instance.data_disks().iter().map(describe_disk).collect()),
+            nics: Some(instance.nics.iter().map(|nic| describe_nic(cluster, nic)).collect()),
+            hv: instance.params.hv.clone().into(),
+            be: ParamChange::from_pairs(be).expect("stored parameters are valid"),
+            os_params: instance.params.os.clone().into(),
+            tags: Some(instance.tags.clone()),
+            cloud_init: CloudInitChange { ssh_keys: Some(ssh_keys), ..CloudInitChange::default() },
+            notes: Some(instance.notes.clone()),
+        }
+    }
+}
+
+pub(super) fn describe_disk(disk: &Disk) -> DiskSettings {
+    DiskSettings {
+        size_mib: Some(disk.size_mib),
+        name: disk.name.clone().map(Change::Set),
+        params: disk.params.clone().into(),
+        volume: VolumeRequest::in_pool(Some(disk.volume.pool.clone())),
+    }
+}
+
+pub(super) fn describe_nic(cluster: &Cluster, nic: &Nic) -> NicSettings {
+    NicSettings {
+        mac: Some(MacRequest::Address(nic.mac)),
+        ip: nic.ip.map(IpChange::Set),
+        network: cluster.network_of(nic).map(|network| Change::Set(network.name.clone())),
+        name: nic.name.clone().map(Change::Set),
+        params: nic.params.clone().into(),
+    }
+}
+
+/// The desired state of a network, without its name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkDescription {
+    pub subnet: Option<Subnet>,
+    pub gateway: Option<Change<Ipv4Addr>>,
+    pub subnet6: Option<Change<Subnet6>>,
+    pub gateway6: Option<Change<Ipv6Addr>>,
+    pub mac_prefix: Option<Change<MacPrefix>>,
+    pub dns: Option<Vec<IpAddr>>,
+    pub reserved: Option<Vec<Ipv4Addr>>,
+    pub tags: Option<Tags>,
+    pub connections: Option<BTreeMap<GroupName, Connection>>,
+}
+
+impl NetworkDescription {
+    /// Describes a network as it is.
+    pub fn of(cluster: &Cluster, network: &Network) -> Self {
+        fn exactly<T>(value: Option<T>) -> Option<Change<T>> {
+            Some(value.map_or(Change::Clear, Change::Set))
+        }
+        let connections = network.groups.iter();
+        let connections =
+            connections.filter_map(|(group, it)| Some((cluster.groups.get(group)?.name.clone(), it.clone())));
+        NetworkDescription {
+            subnet: Some(network.subnet),
+            gateway: exactly(network.gateway),
+            subnet6: exactly(network.subnet6),
+            gateway6: exactly(network.gateway6),
+            mac_prefix: exactly(network.mac_prefix.clone()),
+            dns: Some(network.dns.clone()),
+            reserved: Some(network.reserved.iter().copied().collect()),
+            tags: Some(network.tags.clone()),
+            connections: Some(connections.collect()),
+        }
+    }
+}

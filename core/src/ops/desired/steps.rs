@@ -1,0 +1,164 @@
+//! The steps of a change, and the workflow that runs them.
+
+use uuid::Uuid;
+
+use super::difference::{Difference, listed};
+use crate::{
+    edit::Edit,
+    model::Cluster,
+    ops::{
+        CheckInput, FollowUp, InstanceRename, InstanceStart, Op, Plan, Preview, Refusal, SubmitContext,
+        resolved,
+    },
+};
+
+/// The effect of a description on its object as a whole.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action {
+    None,
+    Create,
+    Update,
+    Delete,
+}
+
+/// One child job.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PlannedStep {
+    pub op: Op,
+    /// It stops or restarts a running guest.
+    pub restarts: bool,
+    pub destroys_data: bool,
+    pub warnings: Vec<String>,
+}
+
+/// The result of comparing a description with the configuration.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ChangePlan {
+    pub action: Action,
+    /// The UUID of the object, if it exists.
+    pub object: Option<Uuid>,
+    pub differences: Vec<Difference>,
+    /// Incomplete if one of them is refused.
+    pub steps: Vec<PlannedStep>,
+    pub refusal: Option<Refusal>,
+}
+
+impl ChangePlan {
+    /// Plans a change; `find_steps` is called only if something differs.
+    pub(super) fn new(
+        given: CheckInput<'_>,
+        (object, is_absent): (Option<Uuid>, bool),
+        differences: Vec<Difference>,
+        find_steps: impl FnOnce(&mut Steps<'_>) -> Result<(), Refusal>,
+    ) -> Self {
+        let action = match object {
+            _ if differences.is_empty() => Action::None,
+            _ if is_absent => Action::Delete,
+            None => Action::Create,
+            Some(_) => Action::Update,
+        };
+        let mut steps = Steps::new(given);
+        let refusal = if action == Action::None { None } else { find_steps(&mut steps).err() };
+        ChangePlan { action, object, differences, steps: steps.list, refusal }
+    }
+
+    /// Returns the child jobs, one to a stage. Dry runs of all later steps come first, so that a denial changes nothing.
+    pub(in crate::ops) fn into_jobs(self) -> Result<Vec<FollowUp>, Refusal> {
+        self.refusal.map_or(Ok(()), Err)?;
+        let ops = Vec::from_iter(self.steps.into_iter().map(|step| step.op));
+        let check = |index: usize| {
+            let (op, earlier) = match &ops[..=index] {
+                // A job locks, and is confined by, a name that exists.
+                [earlier @ .., Op::InstanceRename(InstanceRename { instance, .. }), Op::InstanceStart(_)] => {
+                    (InstanceStart::new(instance.clone()).into(), earlier)
+                }
+                _ => (ops[index].clone(), &ops[..index]),
+            };
+            // The first step is its own check.
+            FollowUp { dry_run: index > 0, assumes: Some(earlier.to_vec()), ..FollowUp::new(op) }
+        };
+        let checks = (1..ops.len()).chain(0..ops.len().min(1)).map(check);
+        let jobs = checks.chain(ops.iter().skip(1).cloned().map(FollowUp::new));
+        Ok(jobs
+            .zip(0..)
+            .map(|(job, stage)| FollowUp { stage: Some(stage), object: self.object, ..job })
+            .collect())
+    }
+}
+
+/// A sequence of steps, with the configuration that they would leave.
+pub(super) struct Steps<'a> {
+    pub(super) given: CheckInput<'a>,
+    edited: Option<Cluster>,
+    pub(super) list: Vec<PlannedStep>,
+}
+
+impl<'a> Steps<'a> {
+    pub(super) fn new(given: CheckInput<'a>) -> Self {
+        Steps { given, edited: None, list: Vec::new() }
+    }
+
+    pub(super) fn cluster(&self) -> &Cluster {
+        self.edited.as_ref().unwrap_or(self.given.cluster)
+    }
+
+    /// Appends a step, if the caller could submit it and its check passes.
+    pub(super) fn push(&mut self, op: impl Into<Op>) -> Result<&mut PlannedStep, Refusal> {
+        let mut op = op.into();
+        op.check_as_child(self.given).map_err(|why| Refusal::permission_denied(why.to_string()))?;
+        if let Op::InstanceModify(modify) = &mut op {
+            modify.expect_networks(self.cluster());
+        }
+        self.assume(op)
+    }
+
+    pub(super) fn push_all(&mut self, ops: impl IntoIterator<Item = impl Into<Op>>) -> Result<(), Refusal> {
+        ops.into_iter().try_for_each(|op| self.push(op).map(drop))
+    }
+
+    fn assume(&mut self, op: Op) -> Result<&mut PlannedStep, Refusal> {
+        let index = self.list.len();
+        // Two steps must not draw the same UUIDs.
+        let seed = Uuid::new_v5(&self.given.context.seed, format!("step{index}").as_bytes());
+        let context = &SubmitContext { seed, ..self.given.context.clone() };
+        let given = CheckInput { cluster: self.cluster(), context, ..self.given };
+        // No step follows a creation, so any nodes will do for it.
+        let placed = if op.properties().allocates { op.clone() } else { resolved(&op, given)? };
+        let plan = match Preview::of(&placed, given)? {
+            Preview::Planned(plan) => *plan,
+            Preview::Unplaced(instance) => Plan::new().edit(Edit::InstancePut { instance }),
+        };
+        self.edited.get_or_insert_with(|| self.given.cluster.clone());
+        plan.edits.into_iter().for_each(|edit| edit.apply(&mut self.edited));
+        self.list.push(PlannedStep { op, restarts: false, destroys_data: false, warnings: plan.warnings });
+        Ok(&mut self.list[index])
+    }
+}
+
+/// Returns the configuration that these operations would leave; `None` if there are none.
+pub(crate) fn assume(ops: &[Op], given: CheckInput<'_>) -> Result<Option<Cluster>, Refusal> {
+    let mut steps = Steps::new(given);
+    ops.iter().try_for_each(|op| steps.assume(op.clone()).map(drop))?;
+    Ok(steps.edited)
+}
+
+/// Refuses a description that would still differ after its steps, and so would be applied again and again.
+pub(super) fn check_converges(remaining: &[Difference]) -> Result<(), Refusal> {
+    if remaining.is_empty() {
+        return Ok(());
+    }
+    let shown = remaining.iter().map(|Difference { path, current, desired }| {
+        let [current, desired] = [current, desired].map(|value| value.as_deref().unwrap_or("unset"));
+        format!("{path} would be {current}, not {desired}")
+    });
+    Err(Refusal::invalid(format!("the description contradicts itself or the cluster: {}", listed(shown))))
+}
+
+/// Returns the difference between an object that should be absent and its description.
+pub(super) fn removal(name: Option<&impl ToString>) -> Vec<Difference> {
+    Vec::from_iter(name.map(|name| Difference {
+        path: "name".to_owned(),
+        current: Some(name.to_string()),
+        desired: None,
+    }))
+}
