@@ -1,0 +1,3 @@
+requires_ansible: ">=2.19.0"
+action_groups:
+  all: [image, instance, network, snapshot]
