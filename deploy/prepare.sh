@@ -77,6 +77,7 @@ if [ "$purpose" = tests ]; then
     if lacks openssl; then missing="$missing openssl"; fi
     if lacks ip; then missing="$missing iproute2"; fi
     if lacks pkill; then missing="$missing procps"; fi
+    if lacks git; then missing="$missing git"; fi
     if lacks jq; then missing="$missing jq"; fi
     if lacks xz; then missing="$missing xz-utils"; fi
     if lacks pzstd; then missing="$missing zstd"; fi
@@ -152,14 +153,7 @@ if [ "$purpose" = tests ]; then
         as_root deploy/prepare.sh install
         tests/js/prepare.sh
     }
-    venv=tests/.cache/venv
-    if ! "$venv/bin/python" -c 'import grpc, grpc_tools, grpc_reflection, pycurl, ruff, yaml' 2>/dev/null; then
-        echo "Creating $venv for the Python client ..."
-        rm -rf "$venv"
-        mkdir -p tests/.cache
-        python3 -m venv "$venv"
-        "$venv/bin/pip" install --quiet --no-compile --disable-pip-version-check -r tests/python/requirements.txt
-    fi
+    tests/python/prepare.sh
 fi
 
 if [ -n "$labs" ] && [ "$(id -u)" = 0 ]; then
@@ -177,4 +171,5 @@ if [ -n "$labs" ]; then
         tests/guest/lab.sh
     }
     tests/storage/lvm_lab.sh
+    tests/clients/opentofu.sh
 fi
