@@ -1,0 +1,1 @@
+"""The OpenTofu provider for Muster; see docs/opentofu.md."""
