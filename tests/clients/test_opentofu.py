@@ -1,0 +1,328 @@
+"""The provider with real OpenTofu, built and installed by the manual's commands."""
+
+import json
+import os
+import signal
+import subprocess
+from collections import Counter
+from contextlib import contextmanager, suppress
+
+import muster
+import pytest
+from harness import LIMIT_S, PIP_OFFLINE, TOP, code_block, copy_checkout, environment, run, wait_for
+from relay import Lost, Relay
+
+TOFU = TOP / "tests/.cache/opentofu/tofu"
+GUEST = "muster_instance.web"
+APPLY = "apply -auto-approve"
+DESTROY = "destroy -auto-approve"
+DENY = "echo frozen until Monday; exit 1"
+
+
+def manual(text):
+    return code_block("opentofu.md", text)
+
+
+class Workspace:
+    """A directory with a configuration and its state."""
+
+    def __init__(self, directory, env):
+        self.dir, self.env = directory, env
+        self.write(manual("required_providers"), "versions.tf")
+        self("init")
+
+    def __call__(self, line, exits=0):
+        """Runs tofu, and returns its output without line breaks."""
+        result = run([TOFU, *line.split()], env=self.env, cwd=self.dir, exits=exits)
+        output = " ".join((result.stdout + result.stderr).split())
+        assert not any(text in output for text in ("Traceback", "Plugin error", "bug in the provider")), output
+        return output
+
+    def shell(self, script):
+        return run(script, env=self.env, cwd=self.dir).stdout
+
+    def write(self, text, name="main.tf"):
+        (self.dir / name).write_text(text)
+
+    def guest(self, **arguments):
+        arguments = {"name": "web1", "os": "none", "memory": "128M", "disks": [{"size": "16M"}]} | arguments
+        self.write(json.dumps({"resource": {"muster_instance": {"web": arguments}}}), "guest.tf.json")
+
+    def stored(self, kind="instance"):
+        resources = json.loads((self.dir / "terraform.tfstate").read_text())["resources"]
+        return [
+            item for resource in resources if resource["type"] == f"muster_{kind}" for item in resource["instances"]
+        ]
+
+    def state(self, kind="instance"):
+        [stored] = self.stored(kind)
+        return stored["attributes"]
+
+    def assert_empty_plan(self):
+        assert "No changes" in self("plan -detailed-exitcode")
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory):
+    assert TOFU.exists(), "run tests/clients/opentofu.sh first"
+    home = tmp_path_factory.mktemp("home")
+    run(manual("build.sh"), env=PIP_OFFLINE | {"HOME": home}, cwd=copy_checkout(tmp_path_factory.mktemp("checkout")))
+    return home
+
+
+@pytest.fixture
+def tofu(home, cluster, tmp_path, monkeypatch):
+    for name in [name for name in os.environ if name.startswith(("TF_", "XDG_"))]:
+        monkeypatch.delenv(name)
+    env = {"HOME": home, "PATH": f"{TOFU.parent}:{os.environ['PATH']}", "TF_CLI_ARGS": "-no-color"}
+    yield Workspace(tmp_path, cluster.env | env)
+    for name in cluster.instances():
+        cluster.gnt(f"instance modify -B protected=false {name}", exits=None)
+        cluster.gnt(f"instance remove -f {name}")
+
+
+@contextmanager
+def no_jobs(cluster):
+    before = len(cluster.jobs())
+    yield
+    assert cluster.jobs()[before:] == []
+
+
+@contextmanager
+def held_apply(tofu, cluster):
+    """Yields an apply whose job has added the instance, and the gate that lets the job go on."""
+    with cluster.held("instance-add-post.d") as gate, (tofu.dir / "log").open("w") as log:
+        options = {"env": environment(tofu.env), "cwd": tofu.dir, "stdout": log, "stderr": log}
+        process = subprocess.Popen([TOFU, *APPLY.split()], start_new_session=True, **options)
+        try:
+            wait_for("the job", lambda: gate.runs() or process.poll() is not None)
+            assert gate.runs(), (tofu.dir / "log").read_text()
+            yield process, gate
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait(LIMIT_S)
+
+
+def described(cluster, name="web1"):
+    with muster.connect(cluster.sockets) as client:
+        return muster.describe(client.plan_instance({"name": name}).current_instance)
+
+
+def test_the_manuals_example_is_applied_grown_imported_and_destroyed(tofu, cluster):
+    example = manual('resource "muster_image"')
+    tofu.write(example)
+    tofu.write("x" * 4096, "debian13.qcow2")
+    assert 'address = "192.0.2.2"' in tofu.shell(manual("tofu apply plan"))
+    created = tofu.state()["id"]
+    with no_jobs(cluster):
+        tofu.assert_empty_plan()
+
+    tofu.write(example.replace('"10G"', '"12288M"').replace('= "lan"', '= "front"'))
+    tofu.write("y" * 4096, "debian13.qcow2")
+    output = tofu(APPLY)
+    assert f"{GUEST} will be updated in-place" in output and "muster_image.debian must be replaced" in output
+    assert (cluster.instances()["web1"]["uuid"], described(cluster)["disks"][0]["size"]) == (created, "12G")
+
+    (tofu.dir / "terraform.tfstate").unlink()
+    imports = [{"to": "muster_image.debian", "id": "debian13"}, {"to": "muster_network.lan", "id": "front"}]
+    with no_jobs(cluster):
+        tofu.shell(manual("tofu import"))
+        tofu.write(json.dumps({"import": imports}), "imports.tf.json")
+        # The change is the image's source.
+        assert "2 imported, 0 added, 1 changed, 0 destroyed" in tofu(APPLY)
+
+    (tofu.dir / "debian13.qcow2").unlink()
+    assert "3 destroyed" in tofu(DESTROY)
+    assert not cluster.instances() and not cluster.query("network list")
+    assert "debian13" not in cluster.gnt("os list")
+
+
+def test_drift_is_found_and_reverted(tofu, cluster):
+    fixed = {"tags": ["web"], "memory": "1024M", "allow_restart": True, "running": False}
+    tofu.guest(**fixed, hv_params={"cpu_type": "max", "use_localtime": "yes"})
+    tofu(APPLY)
+    created = tofu.state()["id"]
+    cluster.gnt("instance add-tags web1 stray")
+    cluster.gnt("instance modify -H cpu_type=qemu64,boot_order=network web1")
+    cluster.gnt("instance rename web1 other")
+    output = tofu(APPLY)
+    assert all(text in output for text in ('- "stray"', '"qemu64" -> "max"', '"other" -> "web1"')), output
+    assert not any(text in output for text in ("memory", "use_localtime", "boot_order")), output
+
+    tofu.guest(**fixed, name="web2", hv_params={"use_localtime": "yes"})
+    tofu(APPLY)
+    guest = cluster.instances()["web2"]
+    assert (guest["uuid"], guest["tags"]) == (created, ["web"])
+    assert set(described(cluster, "web2")["hv_params"]) == {"use_localtime", "boot_order"}
+    cluster.gnt("instance remove -f web2")
+    assert "1 to add" in tofu("plan")
+
+
+def test_a_failover_is_no_drift_unless_the_node_is_set(tofu, cluster):
+    tofu.guest(disk_template="mirror")
+    tofu(APPLY)
+    node = tofu.state()["node"]
+    cluster.gnt("instance failover -f web1")
+    tofu.assert_empty_plan()
+    tofu.guest(disk_template="mirror", node=node, allow_restart=True)
+    assert f'-> "{node}"' in tofu("plan -detailed-exitcode", exits=2)
+
+
+def test_a_plan_shows_a_guards_words(tofu, cluster):
+    def assert_denied(directory, command):
+        with cluster.hook(directory, DENY):
+            assert "50-guard on node1: frozen until Monday" in tofu(command, exits=1)
+
+    tofu.guest()
+    assert_denied("instance-add-pre.d", "plan")
+    assert not cluster.instances()
+    tofu(APPLY)
+    assert_denied("instance-remove-pre.d", "plan -destroy")
+    tofu.guest(vcpus=2)
+    assert_denied("instance-modify-pre.d", "plan")
+
+
+def test_sigint_records_the_guest_untainted(tofu, cluster):
+    tofu.guest()
+    with held_apply(tofu, cluster) as (process, gate):
+        os.killpg(process.pid, signal.SIGINT)
+        wait_for("the interrupt", lambda: "Stopping operation" in (tofu.dir / "log").read_text())
+        gate.open()
+        process.wait(LIMIT_S)
+    assert tofu.state()["id"] == cluster.instances()["web1"]["uuid"]
+    tofu.assert_empty_plan()
+
+
+def test_sigkill_creates_no_duplicate(tofu, cluster):
+    tofu.guest()
+    with held_apply(tofu, cluster) as (process, _):
+        process.kill()
+        # The provider exits by itself.
+        wait_for("its exit", lambda: run(["pgrep", "-g", str(process.pid), "-r", "D,R,S"], exits=None).returncode == 1)
+    created = cluster.instances()["web1"]["uuid"]
+    assert "tofu import muster_instance.NAME web1" in tofu(APPLY, exits=1)
+    tofu(f"import {GUEST} web1")
+    tofu.assert_empty_plan()
+    assert [guest["uuid"] for guest in cluster.instances().values()] == [created]
+
+
+def test_a_protected_instance_is_not_destroyed(tofu, cluster):
+    tofu.guest(protected=True)
+    tofu(APPLY)
+    for command in (DESTROY, f"plan -replace={GUEST}"):
+        assert "is protected" in tofu(command, exits=1)
+    assert tofu.state()["id"] == cluster.instances()["web1"]["uuid"]
+
+
+def test_an_instance_is_replaced_only_on_request(tofu):
+    tofu.guest()
+    tofu(APPLY)
+    first = tofu.state()["id"]
+    tofu(f"{APPLY} -replace={GUEST}")
+    second = tofu.state()["id"]
+    tofu.guest(disks=[{"size": "8M"}])
+    assert "tofu taint" in tofu("plan", exits=1)
+    tofu(f"taint {GUEST}")
+    tofu.guest(memory="lots")
+    assert "memory is not valid" in tofu("plan", exits=1)
+    tofu.guest(disks=[{"size": "8M"}])
+    assert "Destroys data: instance web1" in tofu(APPLY)
+    assert len({first, second, tofu.state()["id"]}) == 3
+
+
+def test_a_saved_plan_destroys_no_more_than_it_showed(tofu, cluster):
+    root, data = {"name": "root", "size": "16M"}, {"name": "data", "size": "16M"}
+    tofu.guest(disks=[root, data])
+    tofu(APPLY)
+    tofu.guest(disks=[root], vcpus=2, allow_data_loss=True, allow_restart=True)
+    output = tofu("plan -out=plan")
+    assert "Destroys data: instance web1" in output and "Stops or restarts a guest: instance web1" in output
+    cluster.gnt("instance modify --disk add:size=16M,name=new web1")
+    assert "Make a new plan" in tofu("apply plan", exits=1)
+    assert len(described(cluster)["disks"]) == 3
+
+    tofu("plan -destroy -out=plan")
+    cluster.gnt("instance remove -f web1")
+    cluster.gnt("instance add -o none -s 16M web1")
+    tofu("apply plan")
+    assert "web1" in cluster.instances() and not tofu.stored()
+
+
+def test_a_failed_update_is_not_recorded_as_reached(tofu, cluster):
+    tofu.guest()
+    tofu(APPLY)
+    tofu.guest(memory="256M")
+    with cluster.hook("instance-modify-pre.d", f'[ "$GANETI_DRY_RUN" != True ] || exit 0; {DENY}'):
+        output = tofu(APPLY, exits=1)
+    assert "Modifying..." in output and "frozen until Monday" in output
+    assert tofu.state()["memory"] == "128M"
+    assert '"128M" -> "256M"' in tofu("plan")
+
+
+def test_a_half_created_network_is_tainted(tofu, cluster):
+    network = {"name": "half", "subnet": "198.51.100.0/24", "connections": [{"group": "default", "link": "br0"}]}
+    tofu.write(json.dumps({"resource": {"muster_network": {"half": network}}}), "main.tf.json")
+    guard = f'[ "$GANETI_OP_ID:$GANETI_DRY_RUN" = OP_NETWORK_CONNECT: ] || exit 0; {DENY}'
+    with cluster.hook("global-pre.d", guard):
+        assert "tofu untaint" in tofu(APPLY, exits=1)
+    assert [stored["status"] for stored in tofu.stored("network")] == ["tainted"]
+    tofu(DESTROY)
+    assert not cluster.query("network list")
+
+
+def test_a_confined_token_manages_its_project(tofu, cluster):
+    def use_team(project):
+        team = cluster.team(project)
+        block = manual('provider "muster"').replace("192.0.2.11:1810,192.0.2.12:1810", team["MUSTER_MASTER"])
+        tofu.write(block.replace("ca.pem", team["MUSTER_CA"]).replace("ci.token", team["MUSTER_TOKEN_FILE"]))
+
+    use_team("shop")
+    tofu.write('resource "terraform_data" "later" {}', "later.tf")
+    tofu.write("#cloud-config\npassword: hunter2\n", "user-data")
+    tofu.guest(user_data='${file("user-data")}', notes="by ${terraform_data.later.id}")
+    output = tofu(APPLY)
+    assert "Not known yet: notes" in output and "hunter2" not in output
+    assert tofu.state()["project"] == "shop"
+    tofu.assert_empty_plan()
+    use_team("blog")
+    assert "there is no instance" in tofu(f"import -state=other.tfstate {GUEST} web1", exits=1)
+    use_team("shop")
+    tofu(DESTROY)
+    assert not cluster.instances()
+
+
+def test_a_dead_master_leaves_the_state_alone(tofu, cluster):
+    tofu.guest(disks=[{"size": "2T"}])
+    tofu(APPLY)
+    tofu.write('provider "muster" { timeout = 0.3 }')
+    with cluster.dead_master():
+        assert "Cannot connect" in tofu(APPLY, exits=1)
+    assert tofu.state()["id"] == cluster.instances()["web1"]["uuid"]
+
+
+def test_a_guest_is_kept_if_it_cannot_be_read(tofu, cluster):
+    def lose_once_created(method, response):
+        if method == "PlanChange" and muster.v1.ChangePlan.FromString(response).HasField("instance"):
+            raise Lost
+        return response
+
+    tofu.guest()
+    tofu.write('provider "muster" { timeout = 3 }')
+    with Relay(cluster, lose_once_created) as relay:
+        tofu.env["MUSTER_SOCKET"] = relay.socket
+        assert "Outputs are missing" in tofu(APPLY)
+        assert "Cannot read instance web1" in tofu(APPLY, exits=1)
+    tofu.env |= cluster.env
+    tofu.assert_empty_plan()
+
+
+def test_an_unchanged_plan_makes_one_call_per_instance(tofu, cluster):
+    count = 200 if os.environ.get("MUSTER_TEST_LONG") == "1" else 5
+    cluster.gnt("cluster modify --ipolicy-vcpu-ratio 100")
+    tofu.guest(count=count, name="web${count.index}")
+    tofu(APPLY)
+    with Relay(cluster) as relay, no_jobs(cluster):
+        tofu.env["MUSTER_SOCKET"] = relay.socket
+        tofu.assert_empty_plan()
+    assert Counter(relay.calls) == {"GetCluster": 1, "PlanChange": count}
