@@ -24,8 +24,12 @@ fn log_written(hosts: &Hosts, host: u32) -> SystemTime {
 fn in_a_commit(hosts: &Hosts) {
     let old = hosts.master(&others(&[]));
     let rest = others(&[old]);
-    hosts.network.cut(&[old], &rest);
+    // The master commits one batch at a time, so an event that is in flight at the cut would keep the job out of the log.
+    wait_for("the event of the last instance", || {
+        hosts.gnt(&[old], "cluster events --kind guest").stdout.contains("web4")
+    });
     let before = log_written(hosts, old);
+    hosts.network.cut(&[old], &rest);
     let start = hosts.begin(&[old], "instance start --reason commit web4");
     wait_for("the entry is in the master's log", || log_written(hosts, old) != before);
     hosts.signal(old, Signal::STOP);
