@@ -48,9 +48,7 @@ class Described(Resource):
         plan = self._ask_if_exists(description, state["id"], absent=False)
         if plan is None:
             return None
-        # The master omits a value that the object inherits.
-        current = {item.name: None for item in self.attributes if item.computed} | self.current(plan)
-        return self.complete(refreshed(state, current, description, plan.differences))
+        return self.complete(refreshed(state, self.current(plan), description, plan.differences))
 
     def check_create(self, config: State) -> None:
         self._dry_run(self._plan_creation(config), {})

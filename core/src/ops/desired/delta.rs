@@ -5,13 +5,12 @@ use std::collections::BTreeSet;
 use super::{
     description::InstanceDescription,
     devices::DeviceDelta,
-    difference::{Difference, Differences, listed},
+    difference::{Difference, Differences, all_values, listed},
 };
 use crate::{
     cloud_init::{CloudInitChange, SshKey},
     model::{Cluster, Instance},
     ops::{InstanceApply, Op},
-    params::Params,
     tags::TagObject,
 };
 
@@ -31,8 +30,8 @@ impl Delta {
         let now = instance.map(|it| InstanceDescription::of(cluster, it)).unwrap_or_default();
         let (mut out, wanted) = (Differences::default(), &op.description);
         out.value("name", &instance.map(|it| &it.name), &Some(&op.name), ToString::to_string);
-        let hv = instance.map(|it| (&it.params.hv, cluster.hv_of(it).to_map()));
-        let be = instance.map(|it| (&it.params.be, cluster.be_of(it).to_map()));
+        let hv = instance.map(|it| (&it.params.hv, all_values(&cluster.hv_of(it))));
+        let be = instance.map(|it| (&it.params.be, all_values(&cluster.be_of(it))));
         let os_params = instance.map(|it| (&it.params.os, cluster.os_params_of(it).to_map()));
         let values = InstanceDescription {
             project: out.value("project", &now.project, &wanted.project, ToString::to_string),

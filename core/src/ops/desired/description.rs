@@ -7,6 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+use super::difference::all_values;
 use crate::{
     change::{Change, IpChange},
     cloud_init::CloudInitChange,
@@ -16,7 +17,7 @@ use crate::{
     names::{GroupName, NodeName, OsName, ProjectName},
     networks::{Connection, MacPrefix, Network, Subnet, Subnet6},
     notes::Notes,
-    params::{BeParams, HvParams, OsParams, ParamChange, Params},
+    params::{BeParams, HvParams, OsParams, ParamChange},
     storage::VolumeRequest,
     tags::Tags,
 };
@@ -47,10 +48,9 @@ impl InstanceDescription {
 
     /// Describes an instance as it is, without its user data.
     pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
-        let mut be = cluster.be_of(instance).to_map();
+        let mut be = all_values(&cluster.be_of(instance));
         be.retain(|name, _| Self::SHORT_FORMS.iter().any(|(short, _)| short == name));
-        let own = instance.params.be.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let be = be.into_iter().map(|(name, value)| (name.to_string(), value)).chain(own);
+        be.extend(instance.params.be.to_map());
         let ssh_keys = instance.cloud_init.iter().flat_map(|seed| seed.ssh_keys.clone()).collect();
         InstanceDescription {
             project: cluster.project(instance.project).map(|project| project.name.clone()),

@@ -4,7 +4,7 @@
 
 use super::{
     description::{describe_disk, describe_nic},
-    difference::{Differences, exact_size},
+    difference::{Differences, all_values, exact_size},
 };
 use crate::{
     change::{Change, IpChange},
@@ -13,7 +13,7 @@ use crate::{
     },
     model::{Cluster, Disk, Instance, Nic},
     ops::Refusal,
-    params::{DiskParams, Params, resolve, syntax},
+    params::{DiskParams, resolve, syntax},
     storage::VolumeRequest,
 };
 
@@ -156,7 +156,7 @@ impl DeviceDelta {
         let effective: DiskParams = resolve(&[&cluster.defaults.disk, &disk.params]);
         DiskSettings {
             name: desired.name.clone().filter(|_| differs(out, path, "name", both)),
-            params: out.params(path, Some((&disk.params, effective.to_map())), &desired.params),
+            params: out.params(path, Some((&disk.params, all_values(&effective))), &desired.params),
             ..DiskSettings::default()
         }
     }
@@ -175,7 +175,7 @@ impl DeviceDelta {
             // Another network would give it another address, MAC address and link, so the described ones are repeated.
             let moves = differs(out, path, "network", both);
             let has_pool_address = desired.ip == Some(IpChange::Pool) && nic.ip.is_some() && !moves;
-            let effective = instance.map(|it| (&nic.params, cluster.nic_params_of(it, nic).to_map()));
+            let effective = instance.map(|it| (&nic.params, all_values(&cluster.nic_params_of(it, nic))));
             let params = out.params(path, effective, &desired.params);
             NicSettings {
                 network: desired.network.clone().filter(|_| moves),

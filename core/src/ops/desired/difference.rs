@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt::Display};
 
 use crate::{
     ops::{Op, TagsDel, TagsSet},
-    params::{Overrides, ParamChange, ParamSet, RESET},
+    params::{Overrides, ParamChange, ParamSet, Params, RESET},
     tags::{TagObject, Tags},
 };
 
@@ -31,6 +31,11 @@ pub fn exact_size(mib: u64) -> String {
         10.. => format!("{}G", mib >> 10),
         _ => format!("{mib}M"),
     }
+}
+
+/// Lists every resolved parameter, including those that [`Params::to_map`] omits.
+pub(super) fn all_values(params: &impl Params) -> BTreeMap<String, String> {
+    params.entries().map(|(def, value)| (def.name.to_owned(), value)).collect()
 }
 
 pub(super) fn listed(items: impl IntoIterator<Item = impl Display>) -> String {
