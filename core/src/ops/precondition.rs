@@ -44,7 +44,7 @@ impl Precondition {
 
 impl<'a> CheckInput<'a> {
     /// Finds an instance, unless the job is confined to another project.
-    pub fn visible_instance(&self, name: &InstanceName) -> Option<&'a Instance> {
+    pub(super) fn visible_instance(&self, name: &InstanceName) -> Option<&'a Instance> {
         let own = self.context.project.as_ref().filter(|_| self.context.is_confined);
         self.cluster.instances.get(name).filter(|it| own.is_none_or(|project| project.uuid == it.project))
     }

@@ -3,9 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use muster_core::{
-    model::Cluster,
+    names::InstanceName,
     ops::{
-        CheckInput, Op, Refusal, SubmitContext,
+        CheckInput, ObjectKind, Op, SubmitContext,
         desired::{InstanceDescription, NetworkDescription},
     },
 };
@@ -37,11 +37,12 @@ impl DesiredStateService for DesiredState {
         call.audit(|it| it.target = op.target());
         let authorize =
             |op: &mut Op| op.authorize(Some(cluster), &call.who).map_err(|why| named(op, denied(why)));
-        if matches!(op, Op::NetworkApply(_)) {
+        if op.object_kind() == ObjectKind::Network {
             // A network's role does not depend on its name, which a denial must not reveal.
             authorize(&mut op)?;
         }
-        uuid.map_or(Ok(()), |uuid| locate(&mut op, uuid, cluster, &call))?;
+        uuid.map_or(Ok(()), |uuid| op.locate(uuid, cluster, &call.who.rights))
+            .map_err(|why| named(&op, refusal_status(Code::NotFound, why)))?;
         let project = authorize(&mut op)?.confined_to;
         let context = &SubmitContext {
             seed: Uuid::new_v4(),
@@ -51,49 +52,24 @@ impl DesiredStateService for DesiredState {
         };
         let (local, hosts) = (term.handle.nodes.local(), term.hosts());
         let given = CheckInput { cluster, context, local: local.name(), undone: &[], hosts: Some(&hosts) };
-        let mut plan = v1::ChangePlan::default();
-        if let Op::InstanceApply(apply) = &op {
-            let instance = given.visible_instance(apply.present_name());
-            plan = desired::plan(op.clone(), apply.compare(given));
-            plan.current_instance = instance
-                .map(|it| desired::instance_description(&it.name, InstanceDescription::of(cluster, it)));
-            plan.instance =
-                instance_infos(term, &call, cluster, Vec::from_iter(instance), &BTreeMap::new()).pop();
-        } else if let Op::NetworkApply(apply) = &op {
-            let network = cluster.network_named(apply.present_name());
-            plan = desired::plan(op.clone(), apply.compare(given));
-            plan.current_network =
-                network.map(|it| desired::network_description(&it.name, NetworkDescription::of(cluster, it)));
-            plan.network = network.map(|it| network_info(cluster, it));
-        }
+        let compared = op.compare(given).expect("the request has a description");
+        let network = compared.object.and_then(|uuid| cluster.networks.get(&uuid));
+        let instance = InstanceName::parse(&op.target()).ok().and_then(|name| cluster.instances.get(&name));
+        let instance = instance.filter(|it| compared.object == Some(it.uuid));
+        let mut plan = v1::ChangePlan {
+            current_instance: instance
+                .map(|it| desired::instance_description(&it.name, InstanceDescription::of(cluster, it))),
+            current_network: network
+                .map(|it| desired::network_description(&it.name, NetworkDescription::of(cluster, it))),
+            instance: instance
+                .and_then(|it| instance_infos(term, &call, cluster, vec![it], &BTreeMap::new()).pop()),
+            network: network.map(|it| network_info(cluster, it)),
+            ..desired::plan(op.clone(), compared)
+        };
         call.conceal(
             &op.target(),
             plan.warnings.iter_mut().chain(plan.refusal.as_mut().map(|it| &mut it.message)),
         );
         Ok(Response::new(plan))
     }
-}
-
-/// Directs an operation at the object that has a UUID.
-fn locate(op: &mut Op, uuid: Uuid, cluster: &Cluster, call: &Call) -> Result<(), Status> {
-    let unknown = |kind: &str, name: &str| {
-        let refusal = Refusal::not_found(format!("there is no {kind} with the UUID {uuid}"));
-        refusal_status(Code::NotFound, refusal.about(kind, name))
-    };
-    if let Op::InstanceApply(op) = op {
-        // It usually still has its name.
-        let found = cluster
-            .instances
-            .get(&op.name)
-            .into_iter()
-            .chain(cluster.instances.values())
-            .find(|it| it.uuid == uuid);
-        let found = found.filter(|it| call.who.rights.role_in(it.project).is_some());
-        let name = &found.ok_or_else(|| unknown("instance", op.name.as_str()))?.name;
-        op.rename_from = (*name != op.name).then(|| name.clone());
-    } else if let Op::NetworkApply(op) = op {
-        let name = &cluster.networks.get(&uuid).ok_or_else(|| unknown("network", op.name.as_str()))?.name;
-        op.rename_from = (*name != op.name).then(|| name.clone());
-    }
-    Ok(())
 }

@@ -10,7 +10,10 @@ mod devices;
 mod difference;
 mod instance;
 mod network;
+mod request;
 mod steps;
+#[cfg(test)]
+mod tests;
 
 pub use description::{InstanceDescription, NetworkDescription};
 pub use difference::{Difference, exact_size};

@@ -11,5 +11,8 @@ fn no_example_shows_its_secret() {
         assert!(!has_secret(serde_json::to_string(&op.redacted()).unwrap()), "{op:?}");
         assert!(!has_secret(format!("{op:?} {cluster:?} {context:?}")), "{}", op.title());
     }
-    assert_eq!(found, 5, "add, modify, reinstall, rebuild and OS modify have an example with a secret");
+    assert_eq!(
+        found, 6,
+        "add, apply, modify, reinstall, rebuild and OS modify have an example with a secret"
+    );
 }
