@@ -42,17 +42,13 @@ class Instance(Described):
     ]
 
     def ask(self, description: State, options: State, uuid: str | None, *, absent: bool = False) -> v1.ChangePlan:
-        plan = self.provider.client.plan_instance(
+        return self.provider.client.plan_instance(
             description,
             absent=absent,
             allow_restart=bool(options.get("allow_restart")),
             allow_data_loss=bool(options.get("allow_data_loss")),
             uuid=uuid,
         )
-        # The job plans again, and without a precondition on the serial it might find a new disk to remove.
-        if not plan.destroys_data:
-            plan.submit.operation.instance_apply.allow_data_loss = False
-        return plan
 
     def current(self, plan: v1.ChangePlan) -> State:
         if not plan.HasField("current_instance"):

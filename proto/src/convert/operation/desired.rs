@@ -221,7 +221,12 @@ pub fn change(wire: Option<v1::plan_change_request::Change>) -> Result<Op, WireE
 }
 
 /// Converts the plan of an operation, without the object's present state.
-pub fn plan(op: Op, plan: ChangePlan) -> v1::ChangePlan {
+pub fn plan(mut op: Op, plan: ChangePlan) -> v1::ChangePlan {
+    let destroys_data = plan.steps.iter().any(|step| step.destroys_data);
+    if let Op::InstanceApply(apply) = &mut op {
+        // The job compares again, and must not remove a disk that was added after a harmless plan.
+        apply.allow_data_loss &= destroys_data;
+    }
     let action = match plan.action {
         Action::None => "none",
         Action::Create => "create",
@@ -247,7 +252,7 @@ pub fn plan(op: Op, plan: ChangePlan) -> v1::ChangePlan {
         differences: differences.collect(),
         steps: plan.steps.iter().map(step).collect(),
         restarts: plan.steps.iter().any(|step| step.restarts),
-        destroys_data: plan.steps.iter().any(|step| step.destroys_data),
+        destroys_data,
         warnings: plan.steps.into_iter().flat_map(|step| step.warnings).collect(),
         refusal: plan
             .refusal
