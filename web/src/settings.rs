@@ -67,6 +67,7 @@ impl Reloader {
             users: changes.merge("users", Applied, &old.users, new.users),
             state_dir: changes.merge("state_dir", Applied, &old.state_dir, new.state_dir),
             open_reads: changes.merge("open_reads", Applied, &old.open_reads, new.open_reads),
+            ganeti_opcodes: changes.merge("ganeti_opcodes", Applied, &old.ganeti_opcodes, new.ganeti_opcodes),
             novnc_dir: changes.merge("novnc_dir", Applied, &old.novnc_dir, new.novnc_dir),
             xterm_dir: changes.merge("xterm_dir", Applied, &old.xterm_dir, new.xterm_dir),
             log: changes.merge("log", Applied, &old.log, new.log),

@@ -30,7 +30,7 @@ use crate::{
     console::{self, Console},
     login::Logins,
     metrics,
-    rapi::{self, ApiRequest},
+    rapi::{self, ApiRequest, opcodes::Names},
     settings::Settings,
 };
 
@@ -155,7 +155,8 @@ impl Site {
             text => serde_json::from_slice(text).map_err(|error| not_json(&error))?,
         };
         let query = rapi::query(head.uri.query().unwrap_or_default())?;
-        Ok(ApiRequest { master, method: head.method, path, query, body, until: Instant::now() })
+        let names = if self.settings.borrow().config.ganeti_opcodes { Names::Ganeti } else { Names::Muster };
+        Ok(ApiRequest { master, names, method: head.method, path, query, body, until: Instant::now() })
     }
 
     /// What is asked for, and on whose behalf.

@@ -25,6 +25,8 @@ pub struct WebConfig {
     pub state_dir: PathBuf,
     /// Whether anybody may read without a password, as Ganeti lets them.
     pub open_reads: bool,
+    /// Whether the remote API's jobs have Ganeti's opcode names, summaries and error codes.
+    pub ganeti_opcodes: bool,
     pub log: Option<PathBuf>,
     /// The directories of noVNC and xterm.js. Either may be missing.
     pub novnc_dir: PathBuf,
@@ -43,6 +45,7 @@ impl Default for WebConfig {
             users: "/etc/muster/web-users".into(),
             state_dir: "/var/lib/muster-web".into(),
             open_reads: false,
+            ganeti_opcodes: false,
             log: None,
             novnc_dir: "/usr/share/novnc".into(),
             xterm_dir: "/usr/share/nodejs/xterm".into(),

@@ -12,6 +12,7 @@ mod forms;
 mod ganeti;
 mod masters;
 pub(crate) mod metrics;
+mod opcodes;
 mod parameters;
 mod reload;
 mod requests;

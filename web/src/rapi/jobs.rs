@@ -2,19 +2,16 @@
 
 use muster_client::{
     ask as ask_master,
-    words::{
-        denial::{full_log_line, full_message},
-        job_title,
-    },
+    words::denial::{full_log_line, full_message},
 };
 use muster_proto::v1::{
-    CancelJobRequest, ErrorKind, FollowJobRequest, GetJobRequest, InstanceRebuild, Job, JobStatus,
-    ListJobsRequest, operation::Operation,
+    CancelJobRequest, ErrorKind, FollowJobRequest, GetJobRequest, Job, JobStatus, ListJobsRequest,
+    operation::Operation,
 };
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
-use super::{ApiRequest, params::Params, query};
+use super::{ApiRequest, opcodes::Names, params::Params, query};
 use crate::answer::{Answer, Refusal};
 
 /// Operations whose result lists the jobs that do their work.
@@ -34,11 +31,11 @@ pub(super) async fn all(ask: &ApiRequest) -> Result<Vec<Value>, Refusal> {
     let list = |master: muster_client::Master| async move {
         master.jobs().list_jobs(ListJobsRequest { active: false }).await
     };
-    Ok(ask_master(&ask.master, list).await?.jobs.iter().map(shown).collect())
+    Ok(ask_master(&ask.master, list).await?.jobs.iter().map(|job| shown(job, ask.names)).collect())
 }
 
 pub(super) async fn one(ask: &ApiRequest, id: &str) -> Answer {
-    Ok(shown(&get(ask, number(id)?).await?))
+    Ok(shown(&get(ask, number(id)?).await?, ask.names))
 }
 
 /// Seconds and microseconds.
@@ -69,36 +66,6 @@ fn log(job: &Job, after: u64) -> Vec<Value> {
         .collect()
 }
 
-/// Returns the members of a job's opcode that name private and secret OS parameters. The master has redacted their values.
-fn private_parameters(job: &Job) -> Vec<(&'static str, Value)> {
-    let operation = job.operation.as_ref().and_then(|operation| operation.operation.as_ref());
-    let mut members = if let Some(Operation::InstanceAdd(op)) = operation {
-        vec![
-            ("osparams_private", json!(op.os_params_private)),
-            ("osparams_secret", json!(op.os_params_secret)),
-        ]
-    } else if let Some(
-        Operation::InstanceReinstall(op)
-        | Operation::InstanceRebuild(InstanceRebuild { reinstall: Some(op), .. }),
-    ) = operation
-    {
-        vec![
-            ("osparams_private", json!(op.os_params_private)),
-            ("osparams_secret", json!(op.os_params_secret)),
-        ]
-    } else if let Some(Operation::InstanceModify(op)) = operation {
-        vec![("osparams_private", json!(op.os_params_private))]
-    } else if let Some(Operation::OsModify(op)) = operation
-        && !op.os_params_private.is_empty()
-    {
-        vec![("osparams_private_cluster", json!({ &op.os: op.os_params_private }))]
-    } else {
-        Vec::new()
-    };
-    members.retain(|(_, values)| *values != json!({}));
-    members
-}
-
 /// Returns the result of a job that has submitted others.
 fn submitted_jobs(job: &Job) -> Value {
     let jobs: Value = job.child_jobs.iter().map(|id| json!([true, id])).collect();
@@ -109,10 +76,10 @@ fn submitted_jobs(job: &Job) -> Value {
     json!({ "jobs": jobs, "allocatable": names, "failed": [] })
 }
 
-fn shown(job: &Job) -> Value {
+fn shown(job: &Job, names: Names) -> Value {
     let result = match &job.error {
         Some(error) if error.kind() == ErrorKind::Refused => {
-            json!(["OpPrereqError", [full_message(error), "wrong_input"]])
+            json!(["OpPrereqError", [full_message(error), names.error_code(error)]])
         }
         Some(error) => json!(["OpExecError", [full_message(error)]]),
         None if job.status() == JobStatus::Success && JOB_SUBMITTERS.contains(&job.op_id.as_str()) => {
@@ -121,16 +88,9 @@ fn shown(job: &Job) -> Value {
         None if job.result.is_empty() => Value::Null,
         None => json!(job.result),
     };
-    let mut operation = json!({
-        "OP_ID": job.op_id, "priority": job.priority, "comment": null, "depends": null, "dry_run": job.dry_run,
-        "reason": [[job.user, job.reason, job.submitted_ms.saturating_mul(1_000_000)]],
-    });
-    for (name, values) in private_parameters(job) {
-        operation[name] = values;
-    }
     let priority = job.priority;
     json!({
-        "id": job.id, "status": status(job), "summary": [job_title(job)], "ops": [operation],
+        "id": job.id, "status": status(job), "summary": [names.summary(job)], "ops": [names.opcode(job)],
         "opstatus": [status(job)], "opresult": [result], "oplog": [log(job, 0)],
         "received_ts": moment(Some(job.submitted_ms)), "start_ts": moment(job.started_ms), "end_ts": moment(job.ended_ms),
         "opstart": [moment(job.started_ms)], "opexec": [moment(job.started_ms)], "opend": [moment(job.ended_ms)],
@@ -154,7 +114,7 @@ impl Wait {
         let fields = query::take_fields(&mut params)?;
         let fields =
             fields.ok_or_else(|| Refusal::bad(r#"fields is missing; example: {"fields": ["status"]}"#))?;
-        let all = shown(&Job::default());
+        let all = shown(&Job::default(), Names::Muster);
         if let Some(unknown) = fields.iter().find(|field| all.get(field).is_none()) {
             return Err(Refusal::bad(format!("fields contains {unknown:?}; jobs have no such field")));
         }
@@ -177,7 +137,7 @@ impl Wait {
         };
         loop {
             let job = get(ask, id).await?;
-            let all = shown(&job);
+            let all = shown(&job, ask.names);
             let info: Value =
                 fields.iter().map(|field| all.get(field).cloned().unwrap_or_default()).collect();
             let entries = log(&job, seen);

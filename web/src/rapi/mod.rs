@@ -12,6 +12,8 @@ mod job_filters;
 mod jobs;
 mod networks;
 mod nodes;
+mod opcode_fields;
+pub(crate) mod opcodes;
 mod policy;
 mod query;
 mod reads;
@@ -100,6 +102,7 @@ pub(crate) struct ApiRequest {
     pub(crate) body: Value,
     /// How long a change is waited for.
     pub(crate) until: Instant,
+    pub(crate) names: opcodes::Names,
 }
 
 /// The parts of a path, decoded.

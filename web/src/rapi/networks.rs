@@ -28,6 +28,6 @@ fn shown(network: NetworkInfo) -> Value {
         "external_reservations": network.reserved.join(", "),
         "free_count": network.free_count, "reserved_count": network.pool_count.saturating_sub(network.free_count),
         "group_cnt": groups.len(), "group_list": groups, "inst_cnt": instances.len(), "inst_list": instances,
-        "map": null, "ctime": null, "mtime": null, "serial_no": null,
+        "map": null, "ctime": null, "mtime": null, "serial_no": Some(network.serial).filter(|serial| *serial > 0),
     })
 }
