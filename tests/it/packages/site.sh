@@ -87,6 +87,9 @@ on 1 'gnt-cluster backup /root/backup; usermod -aG muster,muster-reader joe; run
 : "Completion loads on demand."
 on 1 '. /usr/share/bash-completion/completions/gnt-node; complete -p gnt-node; ls /usr/share/man/man8/{gnt,gnt-node,muster-noded}.8.gz'
 
+: "Programs find the protocol files and the example."
+on 1 'ls /usr/share/muster/proto/muster/v1/{operation,desired_state}.proto /usr/share/muster/python/start_instance.py'
+
 : "A reload applies what it can, and fails if a restart is needed."
 master=$(property 1 muster-masterd MainPID)
 on 1 'install -D /usr/share/muster/hooks/20-maintenance-window /root/hooks/instance-remove-pre.d/30-window'
