@@ -12,6 +12,7 @@ mod backups;
 mod boot_media;
 mod carried_over;
 mod certificates;
+mod clients;
 mod cluster;
 mod copy_failures;
 mod corpus;
