@@ -141,6 +141,17 @@ async def grow(soak, instance, _info):
         instance.resize(sizes)
 
 
+@ACTIONS.entry(2, COPIES)
+async def describe(soak, instance, info):
+    """Moves an instance and grows a disk, in one workflow that may not restart it."""
+    sizes = list(instance.content.sizes_mib)
+    sizes[0] = min(sizes[0] + 1, DISK_MIB_MAX)
+    node, disks = other_node(instance.random, info["pnode"]), [{"size": f"{size}M"} for size in sizes]
+    steps = await soak.jobs.apply({"name": instance.name, "node": node, "disks": disks})
+    if any("GROW_DISK" in step for step in steps):
+        instance.resize(sizes)
+
+
 @ACTIONS.entry(1)
 async def spare_disk(soak, instance, _info):
     """Adds a disk that the guest does not write, or removes it. No OS releases it, so that needs a shutdown."""

@@ -17,6 +17,8 @@ NODES = ["node1", "node2", "node3", "node4"]
 # Commands go through the master daemon of node1, so that host never fails.
 FALLIBLE = NODES[1:]
 PROJECTS = ["blue", "red"]
+TOP = Path(__file__).resolve().parents[2]
+PYTHON = TOP / "tests/.cache/venv/bin/python"
 USAGE_ERROR = 2
 NO_MASTER = 3
 UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f-]{27}")
@@ -63,6 +65,8 @@ class Cluster:
         size = f"--nodes {len(NODES)} --masters {len(self.masters)}"
         await self.control(f"up {size} --hypervisor qemu --hosts {NETWORK} --owner {os.getpid()}")
         await self.insist("cluster modify --accel tcg")
+        shutil.copytree(TOP / "clients/python/src", self.dir / "python")
+        output(await execute(PYTHON, "-B", TOP / "clients/python/generate.py", self.dir / "python"))
         for project in PROJECTS:
             await self.insist(f"project add {project} --quota instances=100")
             await self.insist(f"user add {project} --no-password")
@@ -95,6 +99,12 @@ class Cluster:
         result = await self.run("gnt", line, team=team)
         if result.returncode == USAGE_ERROR:
             output(result)
+        return result
+
+    async def describe(self, line):
+        """Submits a description, which `gnt` cannot."""
+        result = await self.run(PYTHON, f"{shlex.quote(str(TOP))}/tests/soak/described.py {self.dir}/python {line}")
+        output(result)
         return result
 
     async def repeat(self, line, is_done):

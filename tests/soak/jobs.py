@@ -3,7 +3,9 @@
 import asyncio
 import contextlib
 import itertools
+import json
 import re
+import shlex
 
 from cluster import NO_MASTER
 from report import eventually
@@ -22,10 +24,13 @@ class Jobs:
             f"-F '{' and '.join(f'status != {status}' for status in sorted(ENDED))}'"
         )
 
-    async def submit(self, line, team=None):
+    async def submit(self, line, team=None, is_description=False):
         """Returns the job's ID, or None if the master has not accepted it."""
         reason = next(self.reasons)
-        result = await self.cluster.gnt(f"{line} --submit --reason {reason}", team)
+        if is_description:
+            result = await self.cluster.describe(f"{line} --reason {reason}")
+        else:
+            result = await self.cluster.gnt(f"{line} --submit --reason {reason}", team)
         if found := re.search(r"JobID: (\d+)", result.stdout):
             job = int(found[1])
         else:
@@ -67,3 +72,11 @@ class Jobs:
         verb = re.match(r"(?:instance )?((?:snapshot |backup |node |job |cluster )?\S+)", line)[1]
         self.report.count("jobs committed" if committed else "jobs refused, failed or killed", verb)
         return committed
+
+    async def apply(self, description):
+        """Applies a description, and returns the summaries of the steps that have committed."""
+        job = await self.submit(shlex.quote(json.dumps(description)), is_description=True)
+        info = await self.wait(job) if job else {"status": None, "children": []}
+        self.report.count("jobs committed" if info["status"] == "success" else "jobs refused, failed or killed", "apply")
+        children = [await self.wait(child) for child in info["children"]]
+        return [child["summary"] for child in children if child["committed"]]
