@@ -65,6 +65,7 @@ impl ChangePlan {
     /// Returns the child jobs, one to a stage. Dry runs of all later steps come first, so that a denial changes nothing.
     pub(in crate::ops) fn into_jobs(self) -> Result<Vec<FollowUp>, Refusal> {
         self.refusal.map_or(Ok(()), Err)?;
+        FollowUp::check_count(2 * self.steps.len())?;
         let ops = Vec::from_iter(self.steps.into_iter().map(|step| step.op));
         let check = |index: usize| {
             let (op, earlier) = match &ops[..=index] {
