@@ -121,7 +121,8 @@ pub(super) fn check(
     let mut warnings = Vec::new();
     if instance.cloud_init.as_deref().is_some_and(has_no_login) {
         warnings.push(format!(
-            "{name} gets no SSH key, so a cloud image lets nobody log in: specify one with --ssh-key FILE"
+            "{name} gets no SSH key, so a cloud image lets nobody log in: specify one with --ssh-key FILE, \
+             or with ssh_keys in a description"
         ));
     }
     let memory_mib = cluster.be_of(instance).memory_mib();
