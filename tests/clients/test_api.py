@@ -67,6 +67,17 @@ def test_a_team_learns_nothing_from_reasons_or_preconditions(admin, team):
         team.wait(team.submit(add(name="web1"), serial=99))
 
 
+def test_a_projects_list_has_one_reason_for_every_caller(cluster, admin, team):
+    expected = "policy_violation project blue"
+    cluster.gnt("network connect lan -N mode=bridged,link=br0 default")
+    assert cause(admin, add(project="blue", memory_mib=64, network="lan")) == expected
+    cluster.gnt("network disconnect lan default")
+    for network in ("lan", "missing"):
+        assert cause(team, add(network=network)) == expected
+        why = team.plan_instance({"name": "new1", "os": "none", "nics": [{"network": network}]}).refusal.cause
+        assert f"{why.reason} {why.object_kind} {why.object_name}" == expected
+
+
 def test_a_redirect_has_the_master_as_data_beside_the_old_metadata(cluster):
     master = cluster.master()
     standby = next(node for node in cluster.daemons if node != master)

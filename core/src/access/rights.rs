@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Caller;
-use crate::certificates::ClientRole;
+use crate::{certificates::ClientRole, refusal::Refusal};
 
 /// Roles on the whole cluster and in projects. The default is none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,7 +111,19 @@ pub enum Denial {
     Forbidden(String),
     /// The object does not exist, or the caller must not learn that it does.
     #[error("{0}")]
-    Unknown(crate::refusal::Refusal),
+    Unknown(Refusal),
+    /// The caller's project may not use something that the request names.
+    #[error("{0}")]
+    Unlisted(Refusal),
+}
+
+impl From<Denial> for Refusal {
+    fn from(denial: Denial) -> Self {
+        match denial {
+            Denial::Forbidden(why) => Refusal::permission_denied(why),
+            Denial::Unknown(why) | Denial::Unlisted(why) => why,
+        }
+    }
 }
 
 /// A caller with its present rights.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{CheckInput, Op, PlacementOptions, Submitter, volumes};
+use super::{CheckInput, Op, PlacementOptions, Refusal, Submitter, volumes};
 use crate::{
     access::{Denial, Project},
     change::Change,
@@ -96,9 +96,8 @@ impl Team<'_> {
     fn has(&self, is_allowed: bool, kind: &str, name: &str) -> Result<(), Denial> {
         let project = &self.project.name;
         let denial = || {
-            Denial::Forbidden(format!(
-                "project {project} may not use {kind} {name}: see gnt-project info {project}"
-            ))
+            let why = format!("project {project} may not use {kind} {name}: see gnt-project info {project}");
+            Denial::Unlisted(Refusal::policy_violation(why).about("project", project))
         };
         is_allowed.then_some(()).ok_or_else(denial)
     }

@@ -106,7 +106,7 @@ impl<'a> Steps<'a> {
     /// Appends a step, if the caller could submit it and its check passes.
     pub(super) fn push(&mut self, op: impl Into<Op>) -> Result<&mut PlannedStep, Refusal> {
         let mut op = op.into();
-        op.check_as_child(self.given).map_err(|why| Refusal::permission_denied(why.to_string()))?;
+        op.check_as_child(self.given)?;
         if let Op::InstanceModify(modify) = &mut op {
             modify.expect_networks(self.cluster());
         }

@@ -41,6 +41,7 @@ pub(crate) fn denied(denial: Denial) -> Status {
     match denial {
         Denial::Forbidden(why) => Status::permission_denied(why),
         Denial::Unknown(why) => refusal_status(tonic::Code::NotFound, why),
+        Denial::Unlisted(why) => refusal_status(tonic::Code::PermissionDenied, why),
     }
 }
 
