@@ -17819,7 +17819,8 @@ pub struct ChangePlan {
     /// dry run, also checks capacity, quotas, the nodes and the hooks.
     #[prost(message, optional, tag = "7")]
     pub refusal: ::core::option::Option<PlanRefusal>,
-    /// The job to submit, with the UUID of an existing object as its precondition. Add a request_id, and dry_run if wanted.
+    /// The job to submit. Its precondition has the UUID of an existing object and, if an update destroys data, its serial
+    /// number. Add a request_id, and dry_run if wanted.
     #[prost(message, optional, tag = "8")]
     pub submit: ::core::option::Option<SubmitRequest>,
     /// The object as it is now; unset if it does not exist. A description has every field but user_data, in canonical form,

@@ -106,6 +106,16 @@ def test_a_harmless_plan_removes_no_disk_that_was_added_since(cluster, admin):
     assert (raised.value.reason, len(current(admin, "late").disks)) == ("data_loss", 2)
 
 
+def test_a_destructive_plan_removes_only_the_disks_that_it_showed(cluster, admin):
+    root = {"name": "root", "size": "1M"}
+    create(admin, "shown", disks=[root, {"name": "scratch", "size": "1M"}])
+    plan = admin.plan_instance({"name": "shown", "disks": [root]}, allow_data_loss=True)
+    cluster.gnt("instance modify --disk add:size=1M,name=data shown")
+    with pytest.raises(muster.Refused) as raised:
+        admin.apply(plan)
+    assert (raised.value.reason, len(current(admin, "shown").disks)) == ("conflict", 3)
+
+
 def test_a_team_shrinks_converts_reinstalls_and_renames_in_one_job(cluster, admin):
     token = cluster.team("blue", "--quota instances=1,memory=64M")["MUSTER_TOKEN_FILE"]
     with muster.connect(cluster.sockets, token_file=token) as team:

@@ -24,7 +24,7 @@ impl InstanceApply {
         let delta = Delta::of(given.cluster, before, self);
         let differences =
             if self.absent { removal(before.map(|it| &it.name)) } else { delta.differences.clone() };
-        ChangePlan::new(given, (before.map(|it| it.uuid), self.absent), differences, |steps| {
+        let plan = ChangePlan::new(given, (before.map(|it| it.uuid), self.absent), differences, |steps| {
             let instance = self.present_name().clone();
             match (before, &delta.values.project) {
                 (Some(_), Some(project)) => Err(Refusal::immutable(format!(
@@ -43,7 +43,10 @@ impl InstanceApply {
                     self.check_reached(steps)
                 }
             }
-        })
+        });
+        // The job compares again, and would also destroy a disk or an installation that is newer than this plan.
+        let serial = before.filter(|_| plan.destroys_data() && !self.absent).map(|it| it.serial);
+        ChangePlan { serial, ..plan }
     }
 
     fn check_reached(&self, steps: &Steps<'_>) -> Result<(), Refusal> {

@@ -37,6 +37,8 @@ pub struct ChangePlan {
     pub action: Action,
     /// The UUID of the object, if it exists.
     pub object: Option<Uuid>,
+    /// The serial number that the plan's job must require.
+    pub serial: Option<u32>,
     pub differences: Vec<Difference>,
     /// Incomplete if one of them is refused.
     pub steps: Vec<PlannedStep>,
@@ -59,7 +61,11 @@ impl ChangePlan {
         };
         let mut steps = Steps::new(given);
         let refusal = if action == Action::None { None } else { find_steps(&mut steps).err() };
-        ChangePlan { action, object, differences, steps: steps.list, refusal }
+        ChangePlan { action, object, serial: None, differences, steps: steps.list, refusal }
+    }
+
+    pub fn destroys_data(&self) -> bool {
+        self.steps.iter().any(|step| step.destroys_data)
     }
 
     /// Returns the child jobs, one to a stage. Dry runs of all later steps come first, so that a denial changes nothing.

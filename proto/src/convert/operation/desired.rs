@@ -222,7 +222,7 @@ pub fn change(wire: Option<v1::plan_change_request::Change>) -> Result<Op, WireE
 
 /// Converts the plan of an operation, without the object's present state.
 pub fn plan(mut op: Op, plan: ChangePlan) -> v1::ChangePlan {
-    let destroys_data = plan.steps.iter().any(|step| step.destroys_data);
+    let destroys_data = plan.destroys_data();
     if let Op::InstanceApply(apply) = &mut op {
         // The job compares again, and must not remove a disk that was added after a harmless plan.
         apply.allow_data_loss &= destroys_data;
@@ -246,7 +246,8 @@ pub fn plan(mut op: Op, plan: ChangePlan) -> v1::ChangePlan {
         current: it.current,
         desired: it.desired,
     });
-    let precondition = plan.object.map(|uuid| v1::Precondition { uuid: Some(uuid.write()), serial: None });
+    let precondition =
+        plan.object.map(|uuid| v1::Precondition { uuid: Some(uuid.write()), serial: plan.serial });
     v1::ChangePlan {
         action: action.to_owned(),
         differences: differences.collect(),
