@@ -5,6 +5,7 @@ use std::{
     io,
     ops::Range,
     os::unix::fs::{FileExt, MetadataExt},
+    sync::Arc,
 };
 
 use rustix::fs::{SeekFrom, major, minor};
@@ -37,17 +38,25 @@ pub(crate) struct SparseFile {
     last: Option<(u64, Range<u64>)>,
     /// The span of the reads whose pages are still cached, and their sum.
     cached: (Range<u64>, u64),
+    /// A reference by which its volume sees that it is open.
+    _use: Option<Arc<()>>,
 }
 
 impl SparseFile {
     pub(crate) fn new(file: File) -> Self {
         let map = if file.metadata().is_ok_and(|it| it.is_file()) { Map::Seek } else { Map::Unknown };
-        SparseFile { file, map, last: None, cached: (0..0, 0) }
+        SparseFile { file, map, last: None, cached: (0..0, 0), _use: None }
     }
 
     /// Opens a device that has data only in these ascending ranges.
     pub(crate) fn with_data(file: File, data: Vec<Range<u64>>) -> Self {
-        SparseFile { file, map: Map::Listed(data), last: None, cached: (0..0, 0) }
+        SparseFile { file, map: Map::Listed(data), last: None, cached: (0..0, 0), _use: None }
+    }
+
+    /// Holds a reference until the file is closed.
+    pub(crate) fn holding(mut self, reference: Arc<()>) -> Self {
+        self._use = Some(reference);
+        self
     }
 
     pub(crate) fn file(&self) -> &File {

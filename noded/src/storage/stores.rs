@@ -273,7 +273,37 @@ impl DiskStores {
 
 #[cfg(test)]
 mod tests {
+    use muster_core::{ops::examples, storage::PoolKind};
+
     use super::*;
+    use crate::storage::fuse;
+
+    /// A resync reads a Ceph image through FUSE, and has no lease on it.
+    #[test]
+    fn a_sweep_keeps_the_fuse_file_of_a_guests_volume_while_it_is_open() {
+        let folder = tempfile::tempdir().unwrap();
+        let stores = DiskStores { run: folder.path().into(), ..DiskStores::new(folder.path()).unwrap() };
+        let mut reference =
+            examples::in_pool("ceph").instances[&examples::label("web1")].disks[0].volume.clone();
+        // A directory stands in for Ceph.
+        Arc::make_mut(reference.info.as_mut().unwrap()).kind = PoolKind::FILE;
+        let dir = folder.path().join("pool");
+        std::fs::create_dir(&dir).unwrap();
+        let params = serde_json::from_value(serde_json::json!({ "dir": dir })).unwrap();
+        let pools = vec![Pool::new(reference.pool.clone(), reference.kind(), params).unwrap()];
+        let lease = stores.lease(&PoolSet { pools, ..PoolSet::default() }, &[reference]).unwrap();
+        let volume = lease.volumes()[0].clone();
+        volume.create(volume.size().unwrap() >> 20, Task::new(&drop, &crate::Cancel::default())).unwrap();
+        drop(lease);
+
+        let (open, served) = (volume.open_sparse().unwrap(), fuse::path(&volume.context, &volume.reference));
+        std::fs::write(&served, "").unwrap();
+        stores.sweep(&|_| true);
+        assert!(served.exists());
+        drop(open);
+        stores.sweep(&|_| true);
+        assert!(!served.exists());
+    }
 
     #[test]
     fn a_share_that_is_not_mounted_proves_nothing_and_does_not_affect_local_files() {

@@ -4,7 +4,7 @@
 //! is written before the driver attaches anything, so that a later daemon can detach it.
 
 use std::{
-    fs::File,
+    fs::{File, OpenOptions},
     os::unix::fs::{MetadataExt, chown},
     path::PathBuf,
     sync::{
@@ -61,6 +61,8 @@ pub(super) struct Attachment {
     pub(super) state: Mutex<State>,
     /// The number of calls that use the volume.
     pub(super) leases: AtomicUsize,
+    /// Shared with each open file, which a resync keeps after its call has ended.
+    pub(super) open_files: Arc<()>,
     /// Whether the present call is the first to have attached it since it was zeroed.
     pub(super) is_blank: AtomicBool,
 }
@@ -263,22 +265,24 @@ impl Volume {
 
     /// Opens it for reading, with what is known of its holes.
     pub(crate) fn open_sparse(&self) -> Result<SparseFile, StorageError> {
-        self.with_holes(self.open_read()?)
+        self.open_with_holes(File::options().read(true))
     }
 
     /// Opens it for writing too. The caller must keep its length.
     pub(crate) fn open_write(&self) -> Result<SparseFile, StorageError> {
-        let address = self.local_address()?;
-        let file = File::options().read(true).write(true).open(address.path());
-        self.with_holes(file.map_err(failed("open", address.path()))?)
+        self.open_with_holes(File::options().read(true).write(true))
     }
 
-    fn with_holes(&self, file: File) -> Result<SparseFile, StorageError> {
+    fn open_with_holes(&self, options: &OpenOptions) -> Result<SparseFile, StorageError> {
+        // First, or a sweep could stop the FUSE server between its start and the opening.
+        let reference = Arc::clone(&self.attachment.open_files);
+        let address = self.local_address()?;
+        let file = options.open(address.path()).map_err(failed("open", address.path()))?;
         let is_blank = self.attachment.is_blank.swap(false, Ordering::SeqCst);
         let data = if is_blank { Some(Vec::new()) } else { self.driver.data_ranges(&self.reference, &file) };
         Ok(match data {
-            Some(data) => SparseFile::with_data(file, data),
-            None => SparseFile::new(file),
+            Some(data) => SparseFile::with_data(file, data).holding(reference),
+            None => SparseFile::new(file).holding(reference),
         })
     }
 
@@ -314,10 +318,12 @@ impl Volume {
         if is_leased() || state.is_pinned || !state.is_recorded {
             return Ok(());
         }
-        if is_used(self.reference.name) {
+        if !is_used(self.reference.name) {
+            self.detach(&mut state)
+        } else if Arc::strong_count(&self.attachment.open_files) == 1 {
             fuse::stop(&self.context, &self.reference)
         } else {
-            self.detach(&mut state)
+            Ok(())
         }
     }
 
