@@ -116,6 +116,18 @@ def test_a_destructive_plan_removes_only_the_disks_that_it_showed(cluster, admin
     assert (raised.value.reason, len(current(admin, "shown").disks)) == ("conflict", 3)
 
 
+def test_a_plan_warns_of_a_restart_that_a_failed_application_left_out(cluster, admin):
+    create(admin, "unrestarted")
+    described = {"name": "unrestarted", "memory": "96M"}
+    with cluster.hook("instance-reboot-pre.d", '[ "$GANETI_DRY_RUN" = True ]'), pytest.raises(muster.Denied):
+        admin.apply(admin.plan_instance(described, allow_restart=True))
+    plan = admin.plan_instance(described, allow_restart=True)
+    assert plan.action == "none" and "still runs with earlier values of be/maxmem" in str(plan.warnings)
+    assert not admin.plan_instance({"name": "unrestarted", "vcpus": 1}).warnings
+    cluster.gnt("instance reboot -t full unrestarted")
+    wait_for("the end of the warning", lambda: not admin.plan_instance(described).warnings)
+
+
 def test_a_team_shrinks_converts_reinstalls_and_renames_in_one_job(cluster, admin):
     token = cluster.team("blue", "--quota instances=1,memory=64M")["MUSTER_TOKEN_FILE"]
     with muster.connect(cluster.sockets, token_file=token) as team:

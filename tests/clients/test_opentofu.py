@@ -258,6 +258,8 @@ def test_a_failed_update_is_not_recorded_as_reached(tofu, cluster):
     assert "Modifying..." in output and "frozen until Monday" in output
     assert tofu.state()["memory"] == "128M"
     assert '"128M" -> "256M"' in tofu("plan")
+    tofu(APPLY)
+    assert "still runs with earlier values of be/maxmem" in tofu("plan -detailed-exitcode")
 
 
 def test_a_half_created_network_is_tainted(tofu, cluster):

@@ -66,6 +66,11 @@ impl DesiredStateService for DesiredState {
             network: network.map(|it| network_info(cluster, it)),
             ..desired::plan(op.clone(), compared)
         };
+        if let Some(running) =
+            plan.instance.as_ref().and_then(|it| it.running.as_ref()).filter(|_| !plan.restarts)
+        {
+            plan.warnings.extend(op.pending_warning(running.pending.iter().map(|it| it.field.as_str())));
+        }
         call.conceal(
             &op.target(),
             plan.warnings.iter_mut().chain(plan.refusal.as_mut().map(|it| &mut it.message)),

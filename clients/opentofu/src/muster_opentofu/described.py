@@ -48,6 +48,9 @@ class Described(Resource):
         plan = self._ask_if_exists(description, state["id"], absent=False)
         if plan is None:
             return None
+        # Those of a plan with differences appear with its dry run.
+        if plan.action == "none":
+            self.show_warnings(list(plan.warnings), None)
         return self.complete(refreshed(state, self.current(plan), description, plan.differences))
 
     def check_create(self, config: State) -> None:

@@ -46,6 +46,18 @@ impl InstanceDescription {
     pub const SHORT_FORMS: [(&str, &str); 3] =
         [("maxmem", "memory"), ("vcpus", "vcpus"), ("protected", "protected")];
 
+    /// Whether it sets the value of a pending change, such as `be/maxmem` or `nic.mac/0`.
+    pub(super) fn covers(&self, field: &str) -> bool {
+        match field.split_once(['/', '.']).unwrap_or((field, "")) {
+            ("be", name) => self.be.get(name).is_some(),
+            ("hv", name) => self.hv.get(name).is_some(),
+            ("disk", _) => self.disks.is_some(),
+            ("nic", _) => self.nics.is_some(),
+            ("cloud_init", _) => self.cloud_init != CloudInitChange::default(),
+            _ => false,
+        }
+    }
+
     /// Describes an instance as it is, without its user data.
     pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
         let mut be = all_values(&cluster.be_of(instance));

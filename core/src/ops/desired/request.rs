@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use super::steps::ChangePlan;
+use super::{difference::listed, steps::ChangePlan};
 use crate::{
     access::Rights,
     model::Cluster,
@@ -16,6 +16,17 @@ impl Op {
             return Some(op.compare(given));
         }
         if let Op::InstanceApply(op) = self { Some(op.compare(given)) } else { None }
+    }
+
+    /// Warns of the described values among a guest's pending changes. They match the configuration, so a plan would
+    /// otherwise hide that an earlier application failed before its restart.
+    pub fn pending_warning<'a>(&self, pending: impl Iterator<Item = &'a str>) -> Option<String> {
+        let Op::InstanceApply(op) = self else { return None };
+        let (name, fields) =
+            (op.present_name(), listed(pending.filter(|field| op.description.covers(field))));
+        (!op.absent && !fields.is_empty()).then(|| {
+            format!("{name} still runs with earlier values of {fields}: to apply them, run gnt-instance reboot -t full {name}")
+        })
     }
 
     /// Directs its description at the object that has a UUID.

@@ -187,3 +187,12 @@ fn a_network_changes_in_place() {
     check(&after, op("lab", json!({"subnet": "10.0.0.0/24"})), "immutable");
     check(&after, NetworkApply { absent: true, ..op("lan", json!({})) }, "in_use");
 }
+
+#[test]
+fn the_dry_runs_count_towards_the_limit_of_child_jobs() {
+    let op = NetworkApply { absent: true, ..NetworkApply::new(label("lab"), NetworkDescription::default()) };
+    let plan = run(&examples::networked(), op).0;
+    let jobs = |count| ChangePlan { steps: vec![plan.steps[0].clone(); count], ..plan.clone() }.into_jobs();
+    assert_eq!(jobs(500).unwrap().len(), 999);
+    assert!(jobs(501).unwrap_err().message.contains("at most 1000"));
+}
