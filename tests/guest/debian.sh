@@ -2,6 +2,7 @@
 # Builds a full Debian guest of this host's release in tests/.cache/debian, unless it is up to date. Needs root.
 #
 #   debian.qcow2          a cloud image for BIOS and UEFI, with cloud-init (NoCloud only), sshd and the guest agent
+#   signed.qcow2          the same with Debian's signed shim and GRUB, for Secure Boot
 #   vmlinuz, initrd.img   its kernel and initramfs, which mount any ext2, ext3 or ext4 root on a virtio disk
 #   boot.iso              a CD for BIOS and UEFI that prints MUSTER-ISO-BOOTED on the serial port and turns the screen magenta
 #
@@ -44,14 +45,15 @@ install_packages() {
         --dpkgopt='path-exclude=/usr/share/locale/*/*' \
         --dpkgopt='path-exclude=/usr/share/man/*/*' \
         --include=systemd-sysv,udev,dbus,kmod,e2fsprogs,iproute2,netplan.io,cloud-init,cloud-guest-utils,fdisk \
-        --include=openssh-server,sudo,qemu-guest-agent,efibootmgr,libdevmapper1.02.1 \
+        --include=openssh-server,sudo,qemu-guest-agent,efibootmgr,tpm2-tools,libdevmapper1.02.1 \
         --setup-hook='mkdir -p "$1/etc/ssh"; for type in rsa ecdsa; do : >"$1/etc/ssh/ssh_host_${type}_key"; done' \
         --customize-hook='set -e
             export APT_CONFIG="$MMDEBSTRAP_APT_CONFIG"
             mkdir "$1/unpacked"
             cd "$1/unpacked"
             kernel=$(apt-cache depends linux-image-cloud-amd64 | sed -n "s/^ *Depends: *\(linux-image-[0-9].*\)/\1/p")
-            apt-get -o APT::Sandbox::User=root download $kernel busybox-static grub-common grub-pc-bin grub-efi-amd64-bin
+            apt-get -o APT::Sandbox::User=root download $kernel busybox-static grub-common grub-pc-bin grub-efi-amd64-bin \
+                shim-signed grub-efi-amd64-signed
             for package in *.deb; do dpkg-deb -x "$package" .; done' \
         "$release" root >mmdebstrap.log 2>&1 || {
         tail -n 40 mmdebstrap.log >&2
@@ -79,7 +81,8 @@ install_kernel() {
     done
     install -m 755 "$here/debian-init" initrd/init
     # A root from debootstrap has no modules, so the drivers of the NIC and the power button are loaded here too.
-    chroot root modprobe -S "$version" --show-depends -a virtio_pci virtio_blk virtio_net virtio_rng ext4 button evdev >modules
+    chroot root modprobe -S "$version" --show-depends -a virtio_pci virtio_blk virtio_net virtio_rng ext4 button evdev \
+        vmw_pvscsi sd_mod >modules
     awk '$1 == "insmod" && !seen[$2]++ { print $2 }' modules | while read -r module; do
         name=$(basename "$module" .xz)
         case $module in
@@ -189,6 +192,16 @@ END
     qemu-img convert -f raw -O qcow2 disk.raw out/debian.qcow2
 }
 
+# The signed GRUB reads its configuration from EFI/debian, and has shim verify the kernel.
+make_signed_disk() {
+    make_esp esp.img 14336 unpacked/usr/lib/shim/shimx64.efi.signed
+    mcopy -i esp.img unpacked/usr/lib/grub/x86_64-efi-signed/grubx64.efi.signed ::/EFI/BOOT/grubx64.efi
+    mmd -i esp.img ::/EFI/debian
+    mcopy -i esp.img disk.cfg ::/EFI/debian/grub.cfg
+    write_at disk.raw 2M <esp.img
+    qemu-img convert -f raw -O qcow2 disk.raw out/signed.qcow2
+}
+
 make_iso() {
     # The marker comes last: once it is on the serial port, the screen is complete.
     cat >iso.cfg <<'END'
@@ -221,6 +234,7 @@ install_packages
 install_kernel
 configure_system
 make_disk
+make_signed_disk
 make_iso
 echo "$stamp" >out/stamp
 rm -rf "$cache"
