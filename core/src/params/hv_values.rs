@@ -60,7 +60,7 @@ choice! {
 
 choice! {
     /// The device model of a SCSI controller.
-    ScsiController { Lsi = "lsi", Megasas = "megasas", Virtio = "virtio-scsi-pci" }
+    ScsiController { Lsi = "lsi", Megasas = "megasas", Virtio = "virtio-scsi-pci", Pvscsi = "pvscsi" }
 }
 
 choice! {
@@ -80,7 +80,7 @@ choice! {
 
 choice! {
     /// The device model of a NIC.
-    NicType { Paravirtual = "paravirtual", E1000 = "e1000", Rtl8139 = "rtl8139" }
+    NicType { Paravirtual = "paravirtual", E1000 = "e1000", Rtl8139 = "rtl8139", E1000e = "e1000e", Vmxnet3 = "vmxnet3" }
 }
 
 choice! {

@@ -34,6 +34,7 @@ fn scsi_controller(hv: &HvParams) -> Value {
         ScsiController::Lsi => "lsi53c895a",
         ScsiController::Megasas => "megasas",
         ScsiController::Virtio => "virtio-scsi-pci",
+        ScsiController::Pvscsi => "pvscsi",
     };
     pci::onboard(json!({ "driver": driver, "id": "scsi" }), pci::Onboard::Scsi, hv)
 }

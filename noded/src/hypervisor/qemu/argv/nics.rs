@@ -24,7 +24,7 @@ pub(in super::super) struct TapFds {
 pub(in super::super) fn queues(hv: &HvParams) -> u32 {
     match hv.nic_type {
         NicType::Paravirtual => hv.virtio_net_queues.0,
-        NicType::E1000 | NicType::Rtl8139 => 1,
+        NicType::E1000 | NicType::Rtl8139 | NicType::E1000e | NicType::Vmxnet3 => 1,
     }
 }
 
@@ -124,6 +124,8 @@ pub(in super::super) fn device(
         NicType::Paravirtual => "virtio-net-pci",
         NicType::E1000 => "e1000",
         NicType::Rtl8139 => "rtl8139",
+        NicType::E1000e => "e1000e",
+        NicType::Vmxnet3 => "vmxnet3",
     };
     let mut device = json!({
         "driver": driver, "id": device_id(placement), "netdev": backend_id(placement), "mac": nic.mac.to_string(),

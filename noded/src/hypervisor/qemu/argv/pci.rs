@@ -84,7 +84,7 @@ fn root_port(layout: &Layout, number: u8) -> Value {
 pub(super) fn io_ports(guest: &GuestSpec) -> BTreeSet<u8> {
     let nics_need_io = match guest.hv.nic_type {
         NicType::Paravirtual => false,
-        NicType::E1000 | NicType::Rtl8139 => true,
+        NicType::E1000 | NicType::Rtl8139 | NicType::E1000e | NicType::Vmxnet3 => true,
     };
     match guest.hv.firmware {
         Firmware::Bios => (0..guest.ports).filter(|number| nics_need_io || *number < SINGLE_PORTS).collect(),
