@@ -26,6 +26,7 @@ pub mod hypervisor;
 pub mod ipolicy;
 pub mod lint;
 pub mod locks;
+mod mac;
 pub mod master_address;
 pub mod model;
 pub mod name_ranges;

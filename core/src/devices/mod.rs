@@ -1,16 +1,15 @@
 //! Disks and NICs: their identifiers and addresses, and the settings and changes that users request.
 
 mod change;
-mod mac;
 mod name;
 mod settings;
 mod slot;
 #[cfg(test)]
 mod tests;
 
+pub use crate::mac::Mac;
 pub use crate::storage::{PoolName, VolumeRef};
 pub use change::{DeviceChange, parse_indexed};
-pub use mac::Mac;
 pub use name::{Device, DeviceName, DeviceRef};
 pub use settings::{DeviceSettings, DiskSettings, MacRequest, NicSettings};
 pub use slot::{BUS_SLOT_FIRST, PORTS_MAX, Slot};
