@@ -1,8 +1,11 @@
 //! NIC parameters (`--net` and `-N`). A NIC's addresses, network and name are not parameters: see
 //! [`crate::devices::NicSettings`].
 
+mod addresses;
+
 use std::collections::BTreeSet;
 
+pub use self::addresses::{AllowedAddresses, IpPrefix};
 use super::{
     Count, Overrides, ParamChange, ParamError, ParamValue, Params, ValueKind, resolve, table::params,
     value::choice,
@@ -32,6 +35,18 @@ params! {
     restrict: bool = "False", AtStart, for_teams;
     /// Port on the node's address 127.0.0.1 that is forwarded to port 22 of a `user` NIC.
     ssh_port: Option<Count<1024, 65_535>> = "", AtStart;
+    /// Drops the frames of a bridged or routed NIC that have a foreign source address, and those of DHCP servers and routers.
+    spoof_filter: bool = "False", AtStart;
+    /// Source addresses that `spoof_filter` accepts besides the NIC's own.
+    allowed_addresses: Option<AllowedAddresses> = "", AtStart;
+}
+
+impl Overrides<NicParams> {
+    /// Returns the parameters of the spoof filter.
+    #[must_use]
+    pub fn filter_only(&self) -> Self {
+        self.without(|name| !NicParams::is_of_filter(name))
+    }
 }
 
 impl NicMode {
@@ -45,6 +60,16 @@ impl NicMode {
 }
 
 impl NicParams {
+    /// Whether a parameter belongs to the spoof filter. A NIC in a network can set only those.
+    pub(crate) fn is_of_filter(name: &str) -> bool {
+        ["spoof_filter", "allowed_addresses"].contains(&name)
+    }
+
+    /// Whether the node filters the NIC's frames. In user mode they reach no link.
+    pub fn is_filtered(&self) -> bool {
+        self.spoof_filter && self.mode.has_tap()
+    }
+
     /// Returns the link, or an empty text.
     pub fn link_text(&self) -> &str {
         self.link.as_ref().map_or("", Link::as_str)

@@ -118,6 +118,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         r"kvm:cpu_type=Skylake-Server\,+pcid\,-hle,machine_version=pc-q35-7.2",
         r"kernel_path=/boot/vmlinuz,no_initrd_path,kernel_args=ro a=\\b\,c",
         "mode=bridged,link=br0,vlan=.100:10:20",
+        "spoof_filter,allowed_addresses=192.0.2.8/29+2001:db8::7+00:00:5e:00:01:07",
         "add:size=10G,name=data",
         "-1:add,mac=aa:00:00:12:34:56,ip=pool,network=lan",
         "60b2046e-985c-46f1-95de-2187d2f7211e:modify,name=none,ip=::ffff:192.0.2.1",
