@@ -82,6 +82,8 @@ fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
         ) => Some("projects and users"),
         Some(Operation::InstanceModify(op)) => op.notes.as_ref().map(|_| "notes"),
         Some(Operation::BackupRemove(op)) => op.uuid.as_ref().map(|_| "uuid"),
+        Some(Operation::NetworkAdd(op)) => op.spoof_filter.then_some("spoof_filter"),
+        Some(Operation::NetworkModify(op)) => op.spoof_filter.map(|_| "spoof_filter"),
         Some(
             Operation::ClusterInit(v1::ClusterInit { defaults: Some(defaults), .. })
             | Operation::ClusterModify(v1::ClusterModify { defaults: Some(defaults), .. }),

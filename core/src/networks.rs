@@ -156,6 +156,13 @@ range_type!(
     "it must be an IPv6 range, for example 2001:db8:1::/64"
 );
 
+/// Returns the address that SLAAC derives from a MAC address in the /64 of `prefix` (modified EUI-64, RFC 4291).
+pub fn slaac_address(prefix: Ipv6Addr, Mac([a, b, c, d, e, f]): Mac) -> Ipv6Addr {
+    let mut octets = prefix.octets();
+    octets[8..].copy_from_slice(&[a ^ 2, b, c, 0xff, 0xfe, d, e, f]);
+    octets.into()
+}
+
 /// The first three octets of the MAC addresses of a network's instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -269,6 +276,9 @@ pub struct Network {
     /// The name servers that cloud-init configures, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dns: Vec<IpAddr>,
+    /// Turns on the NIC parameter `spoof_filter` for its NICs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spoof_filter: bool,
     pub tags: Tags,
     /// Unset until the first change: see [`Network::serial`].
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -97,6 +97,8 @@ codes! {
         "Find the current master with gnt-cluster getmaster on that node.";
     NodeExport = "ENODEEXPORT", "Missing or unlisted backups",
         "Check that the node's export directory is mounted, then run gnt-cluster reconcile.";
+    NodeFilter = "ENODEFILTER", "Spoof filter not restored",
+        "Install or repair nftables on the node, or migrate its instances away.";
     NodeHookBacklog = "ENODEHOOKBACKLOG", "Missed post hooks",
         "Bring the node back; runs that still wait are then delivered.";
     NodeHooks = "ENODEHOOKS", "Hook scripts",

@@ -4811,6 +4811,9 @@ pub struct NodeState {
     /// Unset on a node that only runs hooks, and before release 0.3.0.
     #[prost(message, optional, tag = "39")]
     pub load: ::core::option::Option<NodeLoad>,
+    /// Why the spoof filter of running guests could not be restored.
+    #[prost(string, optional, tag = "40")]
+    pub spoof_filter_error: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A background task of a daemon.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8030,6 +8033,9 @@ pub struct NetworkInfo {
     /// Starts at 1, and grows with each job that changes it.
     #[prost(uint32, tag = "15")]
     pub serial: u32,
+    /// Whether the NIC parameter spoof_filter is turned on for its NICs.
+    #[prost(bool, tag = "16")]
+    pub spoof_filter: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NetworkInstance {
@@ -10931,6 +10937,9 @@ pub struct NetworkAdd {
     /// The addresses of the name servers that cloud-init configures.
     #[prost(string, repeated, tag = "9")]
     pub dns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the NIC parameter spoof_filter is turned on for its NICs.
+    #[prost(bool, tag = "10")]
+    pub spoof_filter: bool,
 }
 /// OP_NETWORK_REMOVE. Nothing uses it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10966,6 +10975,8 @@ pub struct NetworkModify {
     pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "8")]
     pub dns: ::core::option::Option<TextList>,
+    #[prost(bool, optional, tag = "9")]
+    pub spoof_filter: ::core::option::Option<bool>,
 }
 /// OP_NETWORK_CONNECT: instances on the group's nodes can be in the network.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11487,6 +11498,8 @@ pub struct NetworkDescription {
     /// All connections to node groups, in any order, with the keys group, mode (default: bridged), link and vlan.
     #[prost(message, optional, tag = "10")]
     pub connections: ::core::option::Option<DeviceList>,
+    #[prost(bool, optional, tag = "11")]
+    pub spoof_filter: ::core::option::Option<bool>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

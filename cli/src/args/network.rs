@@ -44,9 +44,9 @@ pub(crate) enum NetworkOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Change a network's gateways, IPv6 addresses, MAC prefix, name servers or reserved addresses
+    /// Change a network's gateways, IPv6 addresses, MAC prefix, name servers, spoof filter or reserved addresses
     #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
-        ["gateway", "network6", "gateway6", "mac_prefix", "dns", "add_reserved_ips", "remove_reserved_ips"]
+        ["gateway", "network6", "gateway6", "mac_prefix", "dns", "spoof_filter", "add_reserved_ips", "remove_reserved_ips"]
     ))]
     Modify {
         #[command(flatten)]
@@ -130,6 +130,9 @@ pub(crate) struct NewNetwork {
     /// Name servers that cloud-init configures in its instances, separated by commas
     #[arg(long, value_name = "IPS", value_parser = values::name_servers)]
     pub(crate) dns: Option<NameServers>,
+    /// Whether to drop spoofed frames, DHCP replies and router advertisements from its instances
+    #[arg(long, value_name = "yes|no", value_parser = values::yes_no)]
+    pub(crate) spoof_filter: Option<bool>,
     /// Addresses to reserve so that no instance gets them, separated by commas
     #[arg(long, value_name = "IPS", value_delimiter = ',', value_parser = values::ipv4)]
     pub(crate) add_reserved_ips: Vec<Ipv4Addr>,
@@ -159,6 +162,9 @@ pub(crate) struct NetworkChanges {
     /// New name servers, separated by commas, or none; cloud-init applies them at each instance's next start
     #[arg(long, value_name = "IPS", value_parser = values::name_servers)]
     pub(crate) dns: Option<NameServers>,
+    /// Whether to drop spoofed frames, DHCP replies and router advertisements from its instances
+    #[arg(long, value_name = "yes|no", value_parser = values::yes_no)]
+    pub(crate) spoof_filter: Option<bool>,
     /// Addresses to reserve so that no instance gets them, separated by commas
     #[arg(long, value_name = "IPS", value_delimiter = ',', value_parser = values::ipv4)]
     pub(crate) add_reserved_ips: Vec<Ipv4Addr>,

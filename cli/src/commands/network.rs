@@ -74,6 +74,7 @@ fn add(new: NewNetwork) -> NetworkAdd {
         reserved: new.add_reserved_ips,
         tags: new.tags.into_iter().collect(),
         dns: new.dns.unwrap_or_default().0,
+        spoof_filter: new.spoof_filter.unwrap_or_default(),
     }
 }
 
@@ -87,5 +88,6 @@ fn modify(change: NetworkChanges) -> NetworkModify {
         reserve: change.add_reserved_ips,
         release: change.remove_reserved_ips,
         dns: change.dns.map(|servers| servers.0),
+        spoof_filter: change.spoof_filter,
     }
 }

@@ -66,6 +66,7 @@ impl GanetiConfig {
             reserved: BTreeSet::new(),
             groups: BTreeMap::new(),
             dns: Vec::new(),
+            spoof_filter: false,
             tags: notes.tags(&source.tags),
         };
         let without_ipv6 = Network { gateway6: None, ..network.clone() };

@@ -386,6 +386,7 @@ pub fn networked() -> Cluster {
         groups: [(first, bridge("br1")), (rack.uuid, bridge("br2"))].into(),
         tags: Tags::default(),
         dns: Default::default(),
+        spoof_filter: false,
     };
     let lab = Network {
         uuid: uuid(611),

@@ -104,6 +104,7 @@ pub(super) fn check(
     }
     if given.context.is_confined {
         check_nics(cluster, before, after)?;
+        super::network::spoof_filter::check_confined(cluster, before, after)?;
         before
             .filter(|it| it.up && after.up)
             .map_or(Ok(()), |it| check_shrinking(cluster, project, it, after))?;

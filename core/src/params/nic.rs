@@ -42,6 +42,11 @@ params! {
 }
 
 impl Overrides<NicParams> {
+    /// Returns a layer that turns the spoof filter on, or an empty one.
+    pub(crate) fn filter_if(is_on: bool) -> Self {
+        Self::from_pairs(is_on.then_some(("spoof_filter", "true"))).expect("it is a valid value")
+    }
+
     /// Returns the parameters of the spoof filter.
     #[must_use]
     pub fn filter_only(&self) -> Self {

@@ -90,6 +90,7 @@ fn reserve(name: &str, ip: Ipv4Addr) -> Op {
         reserve: vec![ip],
         release: Vec::new(),
         dns: Default::default(),
+        spoof_filter: Default::default(),
     })
 }
 
@@ -135,6 +136,7 @@ fn operations() -> Vec<Op> {
             reserved: Vec::new(),
             tags: Default::default(),
             dns: Default::default(),
+            spoof_filter: Default::default(),
         })
     };
     let address = Op::NodeModify(NodeModify {

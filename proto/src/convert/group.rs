@@ -80,6 +80,7 @@ pub fn network_info(cluster: &Cluster, network: &Network) -> v1::NetworkInfo {
         free_count: count(cluster.free_addresses(network).count()),
         tags: network.tags.to_texts(),
         dns: network.dns.iter().map(ToString::to_string).collect(),
+        spoof_filter: network.spoof_filter,
     }
 }
 

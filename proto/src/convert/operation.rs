@@ -197,7 +197,7 @@ operations! {
     MirrorRemove { instance, disk, disk_id }
     MirrorsSettle { instance }
     MirrorsSync { instance }
-    NetworkAdd { name, subnet, gateway, subnet6, gateway6, mac_prefix, reserved, tags, dns }
+    NetworkAdd { name, subnet, gateway, subnet6, gateway6, mac_prefix, reserved, tags, dns, spoof_filter }
     NetworkDisconnect { network, group }
     NetworkRemove { name }
     NetworkRename { name, new_name }

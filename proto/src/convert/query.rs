@@ -170,7 +170,11 @@ fn nic_info(cluster: &Cluster, instance: &Instance, nic: &Nic) -> v1::NicInfo {
         ip: nic.ip.map(|ip| ip.to_string()),
         network: cluster.network_of(nic).map(|network| network.name.to_string()),
         network_uuid: nic.network.map(|uuid| uuid.to_string()),
-        params: params::sparse(&[(Layer::Cluster, &cluster.defaults.nic), (layer, &own)]),
+        params: params::sparse(&[
+            (Layer::Cluster, &cluster.defaults.nic),
+            (layer, &own),
+            (Layer::Instance, &nic.params.filter_only()),
+        ]),
         slot: nic.slot.to_string(),
     }
 }

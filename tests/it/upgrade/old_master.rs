@@ -40,6 +40,8 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         "InstanceAdd.project",
         "InstanceModify.notes",
         "InstanceModify.project",
+        "NetworkAdd.spoof_filter",
+        "NetworkModify.spoof_filter",
         "OsAdd.source_sha256",
         "SubmitRequest.copy_bandwidth",
         "SubmitRequest.precondition",

@@ -36,6 +36,9 @@ options:
     description: All name servers.
     type: list
     elements: str
+  spoof_filter:
+    description: Whether to drop spoofed frames from its instances.
+    type: bool
   reserved:
     description: All addresses that no instance should get.
     type: list
@@ -82,6 +85,7 @@ OPTIONS = {
     "gateway6": {"type": "str"},
     "mac_prefix": {"type": "str"},
     "dns": {"type": "list", "elements": "str"},
+    "spoof_filter": {"type": "bool"},
     "reserved": {"type": "list", "elements": "str"},
     "tags": {"type": "list", "elements": "str"},
     "connections": {"type": "list", "elements": "dict"},

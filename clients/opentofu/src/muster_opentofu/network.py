@@ -3,7 +3,7 @@
 import muster
 from muster import v1
 from tf.schema import Attribute
-from tf.types import List, Map, Number, Set, String
+from tf.types import Bool, List, Map, Number, Set, String
 
 from .described import Described, field
 from .values import State
@@ -22,6 +22,7 @@ class Network(Described):
         field("gateway6", String(), "The IPv6 gateway, or `none`."),
         field("mac_prefix", String(), "The prefix of generated MAC addresses, or `none`."),
         field("dns", List(String()), "Name servers."),
+        field("spoof_filter", Bool(), "Whether to drop spoofed frames from its instances."),
         field("reserved", Set(String()), "Addresses that no instance gets."),
         field("tags", Set(String()), "All tags."),
         field("connections", List(Map(String())), "All connections, with the keys group, mode, link and vlan."),

@@ -111,6 +111,8 @@ pub struct NetworkDescription {
     pub gateway6: Option<Change<Ipv6Addr>>,
     pub mac_prefix: Option<Change<MacPrefix>>,
     pub dns: Option<Vec<IpAddr>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spoof_filter: Option<bool>,
     pub reserved: Option<Vec<Ipv4Addr>>,
     pub tags: Option<Tags>,
     pub connections: Option<BTreeMap<GroupName, Connection>>,
@@ -132,6 +134,7 @@ impl NetworkDescription {
             gateway6: exactly(network.gateway6),
             mac_prefix: exactly(network.mac_prefix.clone()),
             dns: Some(network.dns.clone()),
+            spoof_filter: Some(network.spoof_filter),
             reserved: Some(network.reserved.iter().copied().collect()),
             tags: Some(network.tags.clone()),
             connections: Some(connections.collect()),

@@ -91,6 +91,7 @@ impl NetworkApply {
             reserved: wanted.reserved.unwrap_or_default(),
             tags: wanted.tags.unwrap_or_default(),
             dns: wanted.dns.unwrap_or_default(),
+            spoof_filter: wanted.spoof_filter.unwrap_or_default(),
         })
     }
 
@@ -105,6 +106,12 @@ impl NetworkApply {
             gateway6: out.value("gateway6", &now.gateway6, &wanted.gateway6, shown),
             mac_prefix: out.value("mac_prefix", &now.mac_prefix, &wanted.mac_prefix, shown),
             dns: out.value("dns", &now.dns, &wanted.dns, |all| listed(all)),
+            spoof_filter: out.value(
+                "spoof_filter",
+                &now.spoof_filter,
+                &wanted.spoof_filter,
+                ToString::to_string,
+            ),
             reserve: new.difference(&old).copied().collect(),
             release: old.difference(&new).copied().collect(),
         };

@@ -123,6 +123,7 @@ fn a_team_gets_only_the_steps_that_it_could_submit() {
         (bold("web1", json!({"node": "node1", "notes": "x"})), "modify"),
         (bold("web1", json!({"node": "node2"})), "permission_denied"),
         (bold("web1", json!({"nics": [{"mode": "bridged", "link": "br9"}]})), "permission_denied"),
+        (bold("web1", json!({"nics": [{"allowed_addresses": "0.0.0.0/0"}]})), "permission_denied"),
         (bold("web1", json!({"be": {"start_priority": "99"}})), "permission_denied"),
         (bold("web1", json!({"os_params": {"a": "b"}})), "permission_denied"),
         (bold("new1", json!({"os": "none", "node": "node1"})), "permission_denied"),

@@ -144,8 +144,15 @@ impl Changes {
         }
         for (index, nic) in after.nics.iter().enumerate().filter(|(_, nic)| applies(before, nic.id)) {
             let Some(new) = spec(after, nic.id) else { continue };
+            // The guest may still lack a filter that the NIC has inherited since its start.
+            let sets_filter = before
+                .nics
+                .iter()
+                .any(|old| old.id == nic.id && old.params.filter_only() != nic.params.filter_only());
             // The guest does not see the name.
-            if spec(before, nic.id).is_none_or(|old| NicSpec { name: new.name.clone(), ..old } != new) {
+            if sets_filter
+                || spec(before, nic.id).is_none_or(|old| NicSpec { name: new.name.clone(), ..old } != new)
+            {
                 self.plugged.push(plug(index, new));
             }
         }

@@ -9,7 +9,10 @@ use crate::{
     model::Nic,
     names::NetworkName,
     networks::Network,
-    ops::{Change, IpChange, Refusal, lookup, network::allocation},
+    ops::{
+        Change, IpChange, Refusal, lookup,
+        network::{allocation, spoof_filter},
+    },
     params::{NicParams, Overrides, ParamError, Params, RESET, resolve},
 };
 
@@ -134,7 +137,16 @@ impl<'a> Draft<'a> {
         };
         let params = self.nic_params(&before, settings, network)?;
         let ip = self.address(&before, settings, network)?;
-        Ok(Nic { name, mac, ip, network: network.map(|network| network.uuid), params, ..before })
+        let mut nic = Nic { name, mac, ip, network: network.map(|network| network.uuid), params, ..before };
+        if self.context.is_confined {
+            spoof_filter::confine(self.cluster, &self.instance, &mut nic);
+        }
+        if joined.is_some() || settings.ip.is_some() || !settings.params.is_empty() {
+            for warning in spoof_filter::nic_warnings(self.cluster, &self.instance, &nic) {
+                self.warn(format!("NIC {index} {warning}"));
+            }
+        }
+        Ok(nic)
     }
 
     /// Returns a network that is connected to all nodes of the instance.
@@ -173,7 +185,7 @@ impl<'a> Draft<'a> {
             };
             return settings.params.apply(&self.cluster.defaults.nic, own);
         };
-        match settings.params.iter().find(|(_, value)| *value != RESET) {
+        match settings.params.iter().find(|(name, value)| *value != RESET && !NicParams::is_of_filter(name)) {
             Some((name, value)) => {
                 let accepted = format!(
                     "no {name} for a NIC in network {}, whose connection supplies it; network=none leaves the network",
@@ -181,7 +193,7 @@ impl<'a> Draft<'a> {
                 );
                 Err(ParamError::value(NicParams::NAME, name, value, &accepted))
             }
-            None => Ok(Overrides::default()),
+            None => before.params.filter_only().changed(&settings.params),
         }
     }
 
@@ -199,8 +211,11 @@ impl<'a> Draft<'a> {
             }
             (Some(IpChange::Pool), _, _) => {
                 let nics = &self.instance.nics;
+                let shared =
+                    network.map(|it| spoof_filter::shared_addresses(self.cluster, it)).unwrap_or_default();
                 let taken = |ip| {
                     self.reserved.contains(&ip)
+                        || shared.iter().any(|prefix| prefix.contains(ip))
                         || self.context.pending_addresses.reserves(ip)
                         || nics.iter().any(|nic| nic.ip == Some(ip))
                 };

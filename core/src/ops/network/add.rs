@@ -36,6 +36,9 @@ pub struct NetworkAdd {
     /// Name servers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dns: Vec<IpAddr>,
+    /// Turns on the NIC parameter `spoof_filter` for its NICs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spoof_filter: bool,
 }
 
 /// Refuses a network that is invalid by itself, or has addresses that another one has.
@@ -92,6 +95,7 @@ impl Operation for NetworkAdd {
             reserved: self.reserved.iter().copied().collect(),
             groups: Default::default(),
             dns: self.dns.clone(),
+            spoof_filter: self.spoof_filter,
             tags: tags.map_err(|why| Refusal::invalid(format!("network {}: {why}", self.name)))?,
         };
         check_addresses(given.cluster, &network)?;
@@ -111,6 +115,7 @@ impl Operation for NetworkAdd {
         let op = NetworkAdd {
             name: examples::network_name("dmz"),
             dns: vec![IpAddr::from([203, 0, 113, 53])],
+            spoof_filter: true,
             subnet: examples::subnet("203.0.113.128/25"),
             gateway: Some(Ipv4Addr::from([203, 0, 113, 129])),
             subnet6: Some(Subnet6::parse("2001:db8:2::/64").expect("a range")),

@@ -9,3 +9,4 @@ pub(super) mod modify;
 pub(super) mod pending;
 pub(super) mod remove;
 pub(super) mod rename;
+pub(super) mod spoof_filter;

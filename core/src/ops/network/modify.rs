@@ -1,4 +1,4 @@
-//! OP_NETWORK_MODIFY: changes a network's gateways, IPv6 subnet, MAC prefix, name servers or reserved addresses.
+//! OP_NETWORK_MODIFY: changes a network's gateways, IPv6 subnet, MAC prefix, name servers, spoof filter or reserved addresses.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     add::{check_addresses, check_gateways},
-    allocation,
+    allocation, spoof_filter,
 };
 use crate::{
     change::Change,
@@ -39,6 +39,8 @@ pub struct NetworkModify {
     /// Replaces the name servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<Vec<IpAddr>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spoof_filter: Option<bool>,
 }
 
 /// The network before and after.
@@ -50,9 +52,24 @@ pub struct Checked {
 
 impl NetworkModify {
     fn is_nothing(&self) -> bool {
-        let NetworkModify { name: _, gateway, subnet6, gateway6, mac_prefix, reserve, release, dns } = self;
+        let NetworkModify {
+            name: _,
+            gateway,
+            subnet6,
+            gateway6,
+            mac_prefix,
+            reserve,
+            release,
+            dns,
+            spoof_filter,
+        } = self;
         let lists = reserve.is_empty() && release.is_empty() && dns.is_none();
-        gateway.is_none() && subnet6.is_none() && gateway6.is_none() && mac_prefix.is_none() && lists
+        gateway.is_none()
+            && subnet6.is_none()
+            && gateway6.is_none()
+            && mac_prefix.is_none()
+            && spoof_filter.is_none()
+            && lists
     }
 
     /// Reserving what is reserved, or releasing what is not, is a mistake.
@@ -112,7 +129,7 @@ impl Operation for NetworkModify {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = allocation::network(given.cluster, &self.name)?.clone();
         if self.is_nothing() {
-            let words = "specify a gateway, an IPv6 subnet, a MAC prefix, name servers or reserved addresses";
+            let words = "specify a gateway, an IPv6 subnet, a MAC prefix, name servers, a spoof filter or reserved addresses";
             return Err(Refusal::invalid(format!("nothing to change: {words}")));
         }
         self.check_reserved(&before)?;
@@ -122,6 +139,7 @@ impl Operation for NetworkModify {
             gateway6: Change::apply(&self.gateway6, &before.gateway6),
             mac_prefix: Change::apply(&self.mac_prefix, &before.mac_prefix),
             dns: self.dns.as_ref().unwrap_or(&before.dns).clone(),
+            spoof_filter: self.spoof_filter.unwrap_or(before.spoof_filter),
             ..before.clone()
         };
         after.reserved.extend(&self.reserve);
@@ -138,8 +156,12 @@ impl Operation for NetworkModify {
         Hooks::on_master(given, HookObject::Network(Box::new(checked.before.clone())))
     }
 
-    fn plan(&self, _given: CheckInput<'_>, checked: &Checked) -> Plan {
-        Plan::new().edit(Edit::NetworkPut { network: Box::new(checked.after.clone()) })
+    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
+        let mut plan = Plan::new();
+        if checked.before.spoof_filter != checked.after.spoof_filter {
+            plan.warnings.extend(spoof_filter::network_warnings(given.cluster, &checked.after));
+        }
+        plan.edit(Edit::NetworkPut { network: Box::new(checked.after.clone()) })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
@@ -152,6 +174,7 @@ impl Operation for NetworkModify {
             reserve: vec![Ipv4Addr::from([198, 51, 100, 3])],
             release: vec![Ipv4Addr::from([198, 51, 100, 2])],
             dns: Some(vec![IpAddr::from([198, 51, 100, 53])]),
+            spoof_filter: Some(true),
         };
         let range = NetworkModify {
             gateway: Some(Change::Clear),
@@ -182,6 +205,7 @@ mod tests {
                 reserve: Vec::new(),
                 release: Vec::new(),
                 dns: None,
+                spoof_filter: None,
                 ..op
             };
             change(&mut op);

@@ -5,8 +5,10 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, ExportedNic, Instance, Nic, Snapshot},
     ops::{
-        CheckInput, IpChange, Refusal, backup::export::exported_nics, instance::import::current,
-        network::allocation,
+        CheckInput, IpChange, Refusal,
+        backup::export::exported_nics,
+        instance::import::current,
+        network::{allocation, spoof_filter},
     },
 };
 
@@ -83,6 +85,9 @@ pub(super) fn restore(
         }
         let ExportedNic { name, slot, mac, ip, params, network: _ } = nic;
         nics.push(Nic { id: *id, name, slot, mac, ip, network: network.map(|it| it.uuid), params });
+    }
+    if given.context.is_confined {
+        nics.iter_mut().for_each(|nic| spoof_filter::confine(cluster, instance, nic));
     }
     instance.nics = nics;
     Ok(warnings)

@@ -81,6 +81,9 @@ pub(super) fn node_findings(
     for text in crate::nodes::load::starvation(&state) {
         findings.warning("node", name, VerifyCode::NodeLoad, text);
     }
+    if let Some(error) = &state.spoof_filter_error {
+        findings.error("node", name, VerifyCode::NodeFilter, error.clone());
+    }
     for problem in &state.problems {
         findings.error("node", name, VerifyCode::NodeStorage, problem.clone());
     }

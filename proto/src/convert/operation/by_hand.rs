@@ -323,7 +323,17 @@ impl Message for NetworkConnect {
 impl Message for NetworkModify {
     type Wire = v1::NetworkModify;
     fn read(wire: v1::NetworkModify) -> Result<Self, WireError> {
-        let v1::NetworkModify { name, gateway, subnet6, gateway6, mac_prefix, reserve, release, dns } = wire;
+        let v1::NetworkModify {
+            name,
+            gateway,
+            subnet6,
+            gateway6,
+            mac_prefix,
+            reserve,
+            release,
+            dns,
+            spoof_filter,
+        } = wire;
         Ok(NetworkModify {
             name: Field::read("name", name)?,
             gateway: Field::read("gateway", gateway)?,
@@ -333,10 +343,21 @@ impl Message for NetworkModify {
             reserve: Field::read("reserve", reserve)?,
             release: Field::read("release", release)?,
             dns: read_list("dns", dns)?,
+            spoof_filter,
         })
     }
     fn write(self) -> v1::NetworkModify {
-        let NetworkModify { name, gateway, subnet6, gateway6, mac_prefix, reserve, release, dns } = self;
+        let NetworkModify {
+            name,
+            gateway,
+            subnet6,
+            gateway6,
+            mac_prefix,
+            reserve,
+            release,
+            dns,
+            spoof_filter,
+        } = self;
         v1::NetworkModify {
             name: name.write(),
             gateway: gateway.write(),
@@ -346,6 +367,7 @@ impl Message for NetworkModify {
             reserve: reserve.write(),
             release: release.write(),
             dns: write_list(dns),
+            spoof_filter,
         }
     }
 }

@@ -175,6 +175,7 @@ impl Message for NetworkApply {
             gateway6: Field::read("gateway6", wire.gateway6)?,
             mac_prefix: Field::read("mac_prefix", wire.mac_prefix)?,
             dns: read_list("dns", wire.dns)?,
+            spoof_filter: wire.spoof_filter,
             reserved: read_list("reserved", wire.reserved)?,
             tags: Field::read("tags", wire.tags.map(|list| list.items))?,
             connections: wire.connections.map(|list| read_connections(name.as_str(), list)).transpose()?,
@@ -203,6 +204,7 @@ pub fn network_description(name: &NetworkName, described: NetworkDescription) ->
         gateway6: described.gateway6.write(),
         mac_prefix: described.mac_prefix.write(),
         dns: write_list(described.dns),
+        spoof_filter: described.spoof_filter,
         reserved: write_list(described.reserved),
         tags: described.tags.write().map(|items| v1::TextList { items }),
         connections: described

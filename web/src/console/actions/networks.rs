@@ -1,13 +1,16 @@
 //! The actions on networks.
 
-use muster_core::ops::{self, Operation as _};
+use muster_core::{
+    ops::{self, Operation as _},
+    params::ParamValue,
+};
 use muster_proto::v1::{self, operation::Operation};
 
 use super::{
     action::{Action, Scope},
     forms::{Field, Kind, Suggest, optional, required},
 };
-use crate::console::ui::Tab;
+use crate::{answer::Refusal, console::ui::Tab};
 
 pub(crate) const ALL: &[&Action] = &[&ADD, &MODIFY, &CONNECT, &DISCONNECT, &REMOVE];
 
@@ -16,6 +19,7 @@ const DNS: Field = optional("dns", "Name servers", "Separated by spaces", Kind::
 const SUBNET6: Field = optional("subnet6", "IPv6 subnet", "", Kind::Text);
 const GATEWAY6: Field = optional("gateway6", "IPv6 gateway", "", Kind::Text);
 const RESERVE: Field = optional("reserve", "Addresses to reserve", "No instance gets these", Kind::Text);
+const FILTER_HINT: &str = "Guests can send only from their own addresses";
 
 pub(crate) const ADD: Action = Action {
     scope: Scope::Cluster(Tab::NETWORKS),
@@ -32,6 +36,7 @@ pub(crate) const ADD: Action = Action {
         SUBNET6,
         GATEWAY6,
         RESERVE,
+        optional("spoof_filter", "Spoof filter", FILTER_HINT, Kind::Switch),
     ],
     operation: |_, form| {
         Ok(Operation::NetworkAdd(v1::NetworkAdd {
@@ -41,6 +46,7 @@ pub(crate) const ADD: Action = Action {
             subnet6: form.text("subnet6"),
             gateway6: form.text("gateway6"),
             dns: form.words("dns"),
+            spoof_filter: form.switch("spoof_filter"),
             reserved: form.words("reserve"),
             ..Default::default()
         }))
@@ -61,15 +67,27 @@ pub(crate) const MODIFY: Action = Action {
         GATEWAY6,
         RESERVE,
         optional("release", "Reserved addresses to release", "", Kind::Text),
+        optional(
+            "spoof_filter",
+            "Spoof filter",
+            FILTER_HINT,
+            Kind::Choice(&[("", "unchanged"), ("on", "on"), ("off", "off")]),
+        ),
     ],
     operation: |name, form| {
         let items = if form.value("dns") == "none" { Vec::new() } else { form.words("dns") };
+        let parse = |text: String| {
+            bool::parse(&text)
+                .ok_or_else(|| Refusal::bad(format!("the spoof filter is on or off, not {text:?}")))
+        };
+        let spoof_filter = form.text("spoof_filter").map(parse).transpose()?;
         Ok(Operation::NetworkModify(v1::NetworkModify {
             name,
             gateway: form.text("gateway"),
             subnet6: form.text("subnet6"),
             gateway6: form.text("gateway6"),
             dns: form.switch("dns").then_some(v1::TextList { items }),
+            spoof_filter,
             reserve: form.words("reserve"),
             release: form.words("release"),
             mac_prefix: None,

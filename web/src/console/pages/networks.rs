@@ -77,6 +77,7 @@ pub(super) async fn page(visit: &PageRequest, wanted: &str) -> Result<Page, Refu
         ("Addresses", Some(addresses(&network))),
         ("Reserved", (!network.reserved.is_empty()).then(|| message(&network.reserved.join(", ")))),
         ("Name servers", text(network.dns.join(", "))),
+        ("Spoof filter", text(if network.spoof_filter { "on" } else { "off" })),
         ("MAC prefix", text(network.mac_prefix())),
         ("Tags", text(network.tags.join(", "))),
     ]);

@@ -58,6 +58,7 @@ fn by_code(code: VerifyCode) -> Fix {
         | Code::InstanceWrongNode
         | Code::NodeCopy
         | Code::NodeEpoch
+        | Code::NodeFilter
         | Code::NodeHookBacklog
         | Code::NodeHookSet
         | Code::NodeHypervisor

@@ -22,6 +22,7 @@ pub(super) fn add(params: &mut Params) -> Result<Operation, Refusal> {
         reserved: params.texts("add_reserved_ips")?.unwrap_or_default(),
         tags: params.texts("tags")?.unwrap_or_default(),
         dns: Vec::new(),
+        spoof_filter: false,
     }))
 }
 
@@ -67,5 +68,6 @@ pub(super) fn modify(name: &str, params: &mut Params) -> Result<Operation, Refus
         reserve: params.texts("add_reserved_ips")?.unwrap_or_default(),
         release: params.texts("remove_reserved_ips")?.unwrap_or_default(),
         dns: None,
+        spoof_filter: None,
     }))
 }
