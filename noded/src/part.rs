@@ -3,7 +3,7 @@
 use std::{future::ready, path::Path, sync::Arc, time::Instant};
 
 use futures::future::BoxFuture;
-use muster_core::{devices::PoolName, disk_template::DiskTemplate};
+use muster_core::{devices::PoolName, disk_template::DiskTemplate, spec::GuestSpec};
 use muster_host::{error_chain, lock, tasks::Task};
 use muster_node::{Agent, JobCalls, NodePart, PartError, PartOpener};
 use muster_proto::{
@@ -23,7 +23,7 @@ use crate::{
     },
     images::{self, ImageGrpc},
     load::HostSample,
-    network::configure_site_script,
+    network::{configure_site_script, filter},
     node::Node,
     service::{HostShutdownGrpc, NodeGrpc, TransferGrpc},
     share::ShareProbe,
@@ -41,7 +41,10 @@ pub const GUESTS: PartOpener = PartOpener {
     runs_guests: true,
     open: |_, config, changes| {
         Box::pin(async move {
+            let filters = filter::Adoption::begin(config.name.as_str()).await;
             let node = Arc::new(Node::open(config, changes.clone()).await?);
+            filters.finish(&node.running_specs()).await;
+            Task::essential("spoof-filter").spawn(filter::watch(changes.clone()));
             let cpu = Arc::clone(&node.cpu);
             Task::optional("host-cpu").spawn(watch_host_cpu(move |found| {
                 *lock(&cpu) = encode_cpu(found);
@@ -59,9 +62,12 @@ pub const GUESTS: PartOpener = PartOpener {
 };
 
 impl Node {
+    fn running_specs(&self) -> Vec<Arc<GuestSpec>> {
+        self.hypervisors.states().0.into_iter().filter(|it| it.is_up()).filter_map(|it| it.spec).collect()
+    }
+
     fn runs_shared_disks(&self) -> bool {
-        let mut specs =
-            self.hypervisors.states().0.into_iter().filter(|it| it.is_up()).filter_map(|it| it.spec);
+        let mut specs = self.running_specs().into_iter();
         specs.any(|spec| spec.disks.iter().any(|disk| disk.volume.pool == PoolName::SHARED_FILE))
     }
 
@@ -180,6 +186,7 @@ impl NodePart for Node {
             .chain(self.disks.has_shared_dir().then_some(DiskTemplate::SharedFile));
         state.disk_templates.extend(kept.map(|template| template.as_str().to_owned()));
         state.cpu.clone_from(&lock(&self.cpu));
+        state.spoof_filter_error = filter::last_error();
         let mut problems = Vec::new();
         problems.extend(self.report_guests(state).iter().map(|error| error_chain(error)));
         // After the guests: a report that shows one as shut down for its host must not invite its restart.

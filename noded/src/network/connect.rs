@@ -3,12 +3,13 @@
 use std::io;
 
 use muster_core::{
-    params::NicMode,
+    params::{NicMode, NicParams},
     spec::{GuestSpec, NicSpec},
 };
 
 use super::{
     bridged::{self, BridgeError},
+    filter::{self, NftError},
     program::{ProgramError, iproute2},
     routed::{self, RouteError, Routing},
     site_script,
@@ -35,6 +36,8 @@ enum Cause {
     Find(String, #[source] io::Error),
     #[error("cannot open /dev/vhost-net (run `modprobe vhost_net` on the node, or set vhost_net=false)")]
     Vhost(#[source] io::Error),
+    #[error("cannot set its spoof filter with nftables")]
+    Filter(#[from] NftError),
     #[error(transparent)]
     Bridge(#[from] BridgeError),
     #[error(transparent)]
@@ -94,6 +97,12 @@ pub(crate) async fn reconnect(
 ) -> Result<(), NetworkError> {
     let failed = |cause: Cause| cause.of(guest, index);
     let device = Device::find(tap).map_err(|error| failed(Cause::Find(tap.to_owned(), error)))?;
+    let wiring = |nic: &NicSpec| {
+        (nic.ip, NicParams { spoof_filter: false, allowed_addresses: None, ..nic.params.clone() })
+    };
+    if wiring(old) == wiring(new) {
+        return filter::set(&device, new).await.map_err(|error| failed(error.into()));
+    }
     let connect_as = async |nic: &NicSpec| {
         // An interrupted attempt may have left the state of either.
         detach(&device, [old, new]).await?;
@@ -135,6 +144,8 @@ async fn attach(
     device: &Device,
     routing: Routing,
 ) -> Result<(), Cause> {
+    // A device that is down passes no frame, so none escapes the filter.
+    filter::set(device, nic).await?;
     match (nic.params.mode, site_script::find()) {
         (NicMode::User | NicMode::None, _) => return Err(Cause::NoTap),
         (NicMode::Bridged | NicMode::Routed, Some(script)) => {

@@ -5,6 +5,7 @@
 
 mod bridged;
 mod connect;
+pub(crate) mod filter;
 mod node_addresses;
 mod program;
 mod routed;

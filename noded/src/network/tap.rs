@@ -148,6 +148,11 @@ impl Device {
         &self.name
     }
 
+    pub(super) fn index(&self) -> u32 {
+        let [a, b, c, d, ..] = self.index;
+        u32::from_ne_bytes([a, b, c, d])
+    }
+
     pub(super) fn mtu(&self) -> Option<u16> {
         let [a, b, c, d, ..] = query(&self.name, libc::SIOCGIFMTU).ok()?.value;
         i32::from_ne_bytes([a, b, c, d]).try_into().ok()
