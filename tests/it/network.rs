@@ -1,6 +1,11 @@
 //! Bridged and routed NICs of real guests, in a network namespace of the test's own: guests reach each other, and leave
 //! nothing behind.
 
+mod frames;
+mod spoof_filter;
+mod spoof_filter_teams;
+mod wire;
+
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 use crate::{
@@ -32,6 +37,13 @@ fn on_node(cluster: &Cluster, line: &str) -> String {
     let mut command = entering(cluster);
     command.args(["sh", "-ec", line]);
     run(command).exits(0).stdout
+}
+
+/// Kills or starts the daemon of node1, within the cluster's namespaces.
+fn control_node1(cluster: &Cluster, verb: &str) {
+    let (inner, mut command) = (cluster.devcluster_command(&[verb, "node1"]), entering(cluster));
+    command.arg(inner.get_program()).args(inner.get_args());
+    run(command).exits(0);
 }
 
 /// Counts the ports of the bridge.
@@ -210,9 +222,7 @@ fn the_site_script_sets_up_the_tap_device_instead() {
     let config = cluster.node_dir(1).join("noded.toml");
     fs::write(&config, fs::read_to_string(&config).unwrap() + &format!("tap_script = {script:?}\n")).unwrap();
     for verb in ["kill", "start"] {
-        let (inner, mut command) = (cluster.devcluster_command(&[verb, "node1"]), entering(&cluster));
-        command.arg(inner.get_program()).args(inner.get_args());
-        run(command).exits(0);
+        control_node1(&cluster, verb);
     }
     let write = |body: &str, mode| {
         fs::write(&script, format!("#!/bin/sh\n{body}\n")).unwrap();
