@@ -15,6 +15,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(out.join("muster.bin"), descriptors.encode_to_vec())?;
     // A node recognises a repeated call by the digest of its encoding, so maps in calls must have a fixed order.
     let ordered = [
+        ".muster.v1.DiskLimits",
         ".muster.v1.Guest",
         ".muster.v1.GuestDisk",
         ".muster.v1.GuestNic",

@@ -12045,7 +12045,7 @@ pub struct Hotplug {
     pub instance_uuid: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    #[prost(oneof = "hotplug::Change", tags = "3, 4, 5, 6, 7")]
+    #[prost(oneof = "hotplug::Change", tags = "3, 4, 5, 6, 7, 8")]
     pub change: ::core::option::Option<hotplug::Change>,
 }
 /// Nested message and enum types in `Hotplug`.
@@ -12066,7 +12066,21 @@ pub mod hotplug {
         /// The NIC's UUID.
         #[prost(string, tag = "7")]
         UnplugNic(::prost::alloc::string::String),
+        /// The others exist since protocol 4.
+        #[prost(message, tag = "8")]
+        DiskLimits(super::DiskLimits),
     }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiskLimits {
+    #[prost(string, tag = "1")]
+    pub disk_uuid: ::prost::alloc::string::String,
+    /// The disk's parameters that differ from the built-in ones.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Adds a NIC, or changes the one with the same UUID.
 #[derive(Clone, PartialEq, ::prost::Message)]

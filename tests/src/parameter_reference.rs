@@ -85,6 +85,7 @@ fn keys<S: DeviceSettings>(intro: &str) -> String {
 fn handling(def: &ParamDef) -> String {
     let words = match def.support {
         Support::Honoured(Applies::AtStart) => "next start".to_owned(),
+        Support::Honoured(Applies::Live) => "live if possible".to_owned(),
         Support::Honoured(Applies::AtMigration) => "next migration".to_owned(),
         Support::Honoured(Applies::Immediately) => "immediately".to_owned(),
         Support::Ignored => "stored without effect".to_owned(),

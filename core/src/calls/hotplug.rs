@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::Adjustment;
 use crate::{
     names::InstanceName,
     spec::{DiskSpec, GuestSpec, NicSpec},
@@ -24,6 +25,8 @@ pub enum HotplugChange {
     PlugNic { index: usize, nic: Box<NicSpec> },
     /// Asks the guest to release a NIC, and waits until it has.
     UnplugNic { nic: Uuid },
+    /// Changes the resources that the guest may use.
+    Adjust { adjustment: Adjustment },
 }
 
 impl HotplugChange {
@@ -36,6 +39,7 @@ impl HotplugChange {
             }
             HotplugChange::PlugNic { index, .. } => format!("plug NIC {index} into {name}"),
             HotplugChange::UnplugNic { .. } => format!("unplug a NIC from {name}"),
+            HotplugChange::Adjust { adjustment } => adjustment.text(name),
         }
     }
 
@@ -58,6 +62,7 @@ impl HotplugChange {
                 Some(own) => own.clone_from(nic),
                 None => guest.nics.push(NicSpec::clone(nic)),
             },
+            HotplugChange::Adjust { adjustment } => adjustment.apply(guest),
             HotplugChange::UnplugNic { nic } => {
                 let before = guest.nics.clone();
                 guest.nics.retain(|own| own.id != *nic);

@@ -30,6 +30,7 @@ use crate::{
     storage::{PoolName, VolumeRef, compact},
 };
 
+mod adjustment;
 mod backup;
 mod description;
 mod ganeti;
@@ -41,6 +42,7 @@ mod node;
 mod os;
 mod volume;
 
+pub use adjustment::Adjustment;
 pub use backup::{BackupCall, BackupImage, GenerationRef, VolumeCopy};
 pub use description::{Description, Feature, GuestEffect};
 pub use ganeti::{GanetiCall, GanetiRecord, GanetiVolume};

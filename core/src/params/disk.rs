@@ -1,6 +1,6 @@
 //! Disk parameters (`--disk` and `-D`). A disk's size and name are not parameters: see [`crate::devices::DiskSettings`].
 
-use super::{Line, ParamDef, Support, table::params, value::choice};
+use super::{Count, Line, ParamDef, Support, table::params, value::choice};
 
 choice! {
     /// A guest's access to a disk.
@@ -13,6 +13,20 @@ params! {
 
     /// Access mode. Read-only disks are not supported.
     mode: AccessMode = "rw", AtStart, for_teams;
+    /// Most reads and writes of the guest per second; 0 for no limit. Ganeti does not have this parameter.
+    iops_limit: Count<0, 10_000_000> = "0", Live;
+    /// Most MiB that the guest reads and writes per second; 0 for no limit. Ganeti does not have this parameter.
+    bandwidth_limit: Count<0, 1_000_000> = "0", Live;
+}
+
+impl DiskParams {
+    /// The parameters that limit a guest's I/O.
+    pub const LIMITS: [&str; 2] = ["iops_limit", "bandwidth_limit"];
+
+    /// Returns their values, in that order.
+    pub fn limits(&self) -> [u32; 2] {
+        [self.iops_limit.0, self.bandwidth_limit.0]
+    }
 }
 
 const fn refused(name: &'static str, why: &'static str) -> ParamDef {

@@ -9,6 +9,8 @@ use super::{Overrides, ParamError, ParamValue, ValueKind, shown};
 pub enum Applies {
     /// At the guest's next start; until then the change is pending.
     AtStart,
+    /// Like [`Applies::AtStart`], but a modification of the instance also changes its running guest where it can.
+    Live,
     AtMigration,
     Immediately,
 }

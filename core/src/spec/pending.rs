@@ -23,7 +23,8 @@ fn change(field: String, running: &str, configured: &str) -> Option<PendingChang
 
 fn of_params<T: Params>(running: &T, configured: &T, field: impl Fn(&str) -> String) -> Vec<PendingChange> {
     let rows = running.entries().zip(configured.values());
-    let rows = rows.filter(|((def, _), _)| def.support == Support::Honoured(Applies::AtStart));
+    let rows = rows
+        .filter(|((def, _), _)| matches!(def.support, Support::Honoured(Applies::AtStart | Applies::Live)));
     rows.filter_map(|((def, running), configured)| change(field(def.name), &running, &configured)).collect()
 }
 

@@ -173,6 +173,7 @@ fn device_to_release(guest: &GuestSpec, action: Action<'_>) -> Option<String> {
         Action::UnplugDisk(disk) => (guest.hv.disk_type != DiskType::ScsiHd).then(|| disk_label(disk)),
         Action::UnplugNic(nic) | Action::ReplaceNic { old: nic, .. } => Some(nic_label(nic)),
         Action::Record
+        | Action::Adjust(_)
         | Action::PlugDisk(_)
         | Action::GrowDisk { .. }
         | Action::PlugNic { .. }

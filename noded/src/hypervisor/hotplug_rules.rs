@@ -3,7 +3,7 @@
 use std::{io, time::Duration};
 
 use muster_core::{
-    calls::HotplugChange,
+    calls::{Adjustment, HotplugChange},
     devices::Slot,
     params::{Chipset, DiskType, NicType, ScsiController},
     spec::{DiskSpec, GuestSpec, NicSpec, SPARE_PORTS},
@@ -74,6 +74,7 @@ pub enum HotplugError {
 pub(super) enum Action<'a> {
     /// Nothing but the specification changes, if that does.
     Record,
+    Adjust(&'a Adjustment),
     PlugDisk(&'a DiskSpec),
     UnplugDisk(&'a DiskSpec),
     GrowDisk {
@@ -105,6 +106,7 @@ impl<'a> Action<'a> {
         let open = |volume: Uuid| guest.disks.iter().find(|disk| disk.volume.name == volume);
         let plugged = |id: Uuid| guest.nics.iter().find(|nic| nic.id == id);
         match change {
+            HotplugChange::Adjust { adjustment } => Ok(Action::Adjust(adjustment)),
             HotplugChange::PlugDisk { disk } => {
                 match open(disk.volume.name).ok_or(HotplugError::NotOpen(disk.volume.name))?.slot {
                     Some(_) => Ok(Action::Record),
@@ -150,6 +152,7 @@ impl<'a> Action<'a> {
     pub(super) fn involves_guest(self) -> bool {
         match self {
             Action::Record | Action::GrowDisk { .. } | Action::RewireNic { .. } => false,
+            Action::Adjust(adjustment) => !matches!(adjustment, Adjustment::DiskLimits { .. }),
             Action::PlugDisk(_)
             | Action::UnplugDisk(_)
             | Action::PlugNic { .. }

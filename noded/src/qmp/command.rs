@@ -205,6 +205,14 @@ pub(crate) fn qemu_io(node: &str, request: &str) -> Command {
     )
 }
 
+/// Limits a device's requests and bytes per second; 0 lifts a limit. The device gets a throttle group of its own.
+pub(crate) fn block_set_io_throttle(device: &str, iops: u64, bytes: u64) -> Command {
+    let limits = json!({
+        "id": device, "group": device, "iops": iops, "iops_rd": 0, "iops_wr": 0, "bps": bytes, "bps_rd": 0, "bps_wr": 0,
+    });
+    Command::action("block_set_io_throttle", limits)
+}
+
 /// Closes the connection of an NBD node.
 pub(crate) fn yank_node(node: &str) -> Command {
     Command::action("yank", json!({ "instances": [{ "type": "block-node", "node-name": node }] }))

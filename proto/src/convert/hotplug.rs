@@ -1,6 +1,9 @@
 //! Converts the changes of a running guest's devices between protobuf and core types.
 
-use muster_core::calls::HotplugChange;
+use muster_core::{
+    calls::{Adjustment, HotplugChange},
+    params::{DiskParams, Params},
+};
 
 use super::{WireError, fields, message::Field};
 use crate::v1::{self, hotplug::Change};
@@ -8,7 +11,12 @@ use crate::v1::{self, hotplug::Change};
 impl Field for HotplugChange {
     type Wire = Option<Change>;
     fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        let adjust = |adjustment| HotplugChange::Adjust { adjustment };
         Ok(match wire.ok_or(WireError::Missing { field })? {
+            Change::DiskLimits(v1::DiskLimits { disk_uuid, params }) => adjust(Adjustment::DiskLimits {
+                disk: fields::uuid("disk_limits.disk_uuid", &disk_uuid)?,
+                params: fields::params("disk_limits.params", DiskParams::from_map(&params))?,
+            }),
             Change::PlugDisk(disk) => HotplugChange::PlugDisk { disk: Box::new(disk.try_into()?) },
             Change::UnplugDisk(volume) => {
                 HotplugChange::UnplugDisk { volume: fields::uuid("unplug_disk", &volume)? }
@@ -35,6 +43,12 @@ impl Field for HotplugChange {
                 nic: Some((*nic).into()),
             }),
             HotplugChange::UnplugNic { nic } => Change::UnplugNic(nic.to_string()),
+            HotplugChange::Adjust { adjustment } => match adjustment {
+                Adjustment::DiskLimits { disk, params } => Change::DiskLimits(v1::DiskLimits {
+                    disk_uuid: disk.to_string(),
+                    params: params.to_map(),
+                }),
+            },
         })
     }
 }

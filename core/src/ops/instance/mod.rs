@@ -1,9 +1,11 @@
 //! Operations on instances.
 
 pub(super) mod add;
+mod adjustments;
 pub(super) mod apply;
 pub(super) mod clone;
 mod conversion;
+pub(super) mod disk_limits;
 pub(super) mod disks;
 mod draft;
 pub(super) mod failover;

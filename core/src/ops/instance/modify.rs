@@ -4,7 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    conversion, disks,
+    adjustments::Adjustments,
+    conversion, disk_limits, disks,
     draft::Draft,
     hotplug::{self, Hotplug},
     install, nics,
@@ -217,6 +218,9 @@ impl InstanceModify {
             }
             draft.add_firmware_store(state(mirroring::follows_now(given.cluster, before)))?;
         }
+        if given.context.is_confined {
+            disk_limits::keep(given.cluster, before, &mut draft.instance);
+        }
         disks::check_changes(given.cluster, before, &draft.instance)?;
         draft.finish()
     }
@@ -227,6 +231,7 @@ pub struct Checked {
     before: Instance,
     after: Instance,
     hotplug: hotplug::Changes,
+    adjustments: Adjustments,
     warnings: Vec<String>,
 }
 
@@ -236,11 +241,13 @@ fn pending_warning(
     before: &Instance,
     after: &Instance,
     hotplug: &hotplug::Changes,
+    adjustments: &Adjustments,
 ) -> Option<String> {
     if !before.up {
         return None;
     }
-    let pending = hotplug.applied_to(GuestSpec::of(cluster, before)).pending(&GuestSpec::of(cluster, after));
+    let running = adjustments.applied_to(hotplug.applied_to(GuestSpec::of(cluster, before)));
+    let pending = running.pending(&GuestSpec::of(cluster, after));
     let fields: Vec<String> = pending.into_iter().map(|change| change.field).collect();
     (!fields.is_empty()).then(|| {
         let (name, fields) = (&after.name, fields.join(", "));
@@ -282,6 +289,7 @@ fn disk_examples() -> Vec<(Cluster, InstanceModify)> {
         (qemu(), InstanceModify { no_wait_for_sync: true, ..to_mirror }),
         (qemu(), to_file("mail1")),
         (examples::offline("node3"), to_file("db1")),
+        (qemu(), disks("mail1", &["0:iops_limit=500", "add:size=16,bandwidth_limit=20"])),
     ]
 }
 
@@ -401,13 +409,14 @@ impl Operation for InstanceModify {
         warnings.extend(guest::check_policy(cluster, Some(before), &after, is_exempt)?);
         warnings.extend(guest::check_recovery(cluster, Some(before), &after)?);
         let hotplug = hotplug::Changes::new(self.hotplug, cluster, before, &after)?;
-        warnings.extend(pending_warning(cluster, before, &after, &hotplug));
+        let adjustments = Adjustments::new(self, cluster, before, &after)?;
+        warnings.extend(pending_warning(cluster, before, &after, &hotplug, &adjustments));
         if before.up && !self.nics.is_empty() && !volumes::moved(before, &after).is_empty() {
             return Err(Refusal::invalid(
                 "move the disks of a running instance and change its NICs in separate commands".to_owned(),
             ));
         }
-        Ok(Checked { before: before.clone(), after, hotplug, warnings })
+        Ok(Checked { before: before.clone(), after, hotplug, adjustments, warnings })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -434,7 +443,7 @@ impl Operation for InstanceModify {
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { before, after, hotplug, warnings } = checked;
+        let Checked { before, after, hotplug, adjustments, warnings } = checked;
         let mut plan = Plan { warnings: warnings.clone(), ..Plan::new() };
         if self.changes_os_params() && lookup::node_with_disks(given.cluster, &after.primary).is_ok() {
             plan = install::plan_verify(plan, given.cluster, after, &SecretOsParams::default());
@@ -447,7 +456,9 @@ impl Operation for InstanceModify {
             true => conversion::plan(plan, given.cluster, before, after),
             false => disks::plan_changes(plan, given.cluster, before, after),
         };
-        hotplug.plan_plug(plan, after).edit(Edit::InstancePut { instance: Box::new(after.clone()) })
+        adjustments
+            .plan(hotplug.plan_plug(plan, after), after)
+            .edit(Edit::InstancePut { instance: Box::new(after.clone()) })
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {

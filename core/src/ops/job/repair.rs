@@ -122,6 +122,7 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
                 }
                 HotplugChange::UnplugDisk { .. }
                 | HotplugChange::GrowDisk { .. }
+                | HotplugChange::Adjust { .. }
                 | HotplugChange::UnplugNic { .. } => false,
             })
         }

@@ -17,8 +17,8 @@ use crate::{
     names::{InstanceName, SnapshotName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
-        Refusal, Row, SubmitContext, Submitter, examples, guest, hooks, lookup, mirror::mirroring,
-        plan_parts, volumes,
+        Refusal, Row, SubmitContext, Submitter, examples, guest, hooks, instance::disk_limits, lookup,
+        mirror::mirroring, plan_parts, volumes,
     },
 };
 
@@ -127,6 +127,7 @@ impl Operation for SnapshotRollback {
         let Snapshot { params, os, os_is_image, cloud_init, .. } = Snapshot::clone(snapshot);
         let mut after = Instance { params, os, os_is_image, cloud_init, disks: Vec::new(), ..before.clone() };
         restore_disks(given, before, snapshot, &mut after)?;
+        disk_limits::keep(given.cluster, before, &mut after);
         let mut warnings = rollback_nics::restore(given, snapshot, &self.expected_nics, &mut after)?;
         let newer =
             before.disks.iter().enumerate().filter(|(_, disk)| after.disks.iter().all(|it| it.id != disk.id));

@@ -148,7 +148,11 @@ impl Launcher {
             process.exit()
         });
         let guest = self.adopt(files, record);
-        serves(&guest, cancel).await
+        serves(&guest, cancel).await?;
+        match guest.qmp().await {
+            Some(client) => hotplug::enforce_limits(&guest, &client).await,
+            None => Ok(()),
+        }
     }
 
     /// Hands over all that the guest needs, and executes QEMU.

@@ -18,6 +18,7 @@ mod block_jobs;
 mod cpu_features;
 mod disk_io;
 mod disk_key;
+mod disk_limits;
 mod disk_move;
 mod disks;
 mod files;

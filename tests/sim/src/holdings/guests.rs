@@ -122,6 +122,7 @@ impl Holdings {
                 guest.volumes.entry(*volume).and_modify(|open| open.has_device = false);
             }
             HotplugChange::GrowDisk { .. }
+            | HotplugChange::Adjust { .. }
             | HotplugChange::PlugNic { .. }
             | HotplugChange::UnplugNic { .. } => {}
         }

@@ -18,11 +18,15 @@ use std::{
     sync::Arc,
 };
 
-use muster_core::{calls::HotplugChange, spec::GuestSpec};
+use muster_core::{
+    calls::{Adjustment, HotplugChange},
+    spec::GuestSpec,
+};
 use tokio::sync::MutexGuard;
 
 use self::reconcile::reconcile;
 use super::{
+    disk_limits,
     files::file_error,
     guest::{Guest, ask, status},
     volumes::Volumes,
@@ -38,7 +42,7 @@ use crate::{
     seed,
 };
 
-pub(super) use self::reconcile::watch;
+pub(super) use self::reconcile::{enforce_limits, watch};
 
 /// Exclusive access to a guest's devices.
 struct Devices<'a> {
@@ -123,6 +127,9 @@ async fn change_locked(
     }
     match action {
         Action::Record => {}
+        Action::Adjust(Adjustment::DiskLimits { disk, params }) => {
+            disk_limits::set(devices.guest, devices.client, &spec, *disk, params).await?;
+        }
         Action::PlugDisk(disk) => disks::plug(volumes, devices, disk).await?,
         Action::UnplugDisk(disk) => disks::unplug(devices, disk, cancel).await?,
         Action::GrowDisk { volume, size_mib } => disks::grow(volumes, devices, volume, size_mib).await?,

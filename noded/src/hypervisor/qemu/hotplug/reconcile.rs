@@ -18,7 +18,7 @@ use crate::{
         HypervisorError,
         qemu::{
             argv::{self, layout},
-            graph,
+            disk_limits, graph,
             guest::Guest,
         },
     },
@@ -74,7 +74,7 @@ async fn next_deletion(events: &mut Receiver<Event>) {
 }
 
 /// Forgets the devices that QEMU does not have, and completes the replacement of NICs that the guest has released.
-/// Also ends an interrupted growth.
+/// Also ends an interrupted growth, and limits the devices that were added.
 pub(super) async fn reconcile(devices: &Devices<'_>) -> Result<(), HypervisorError> {
     if devices.guest.spec().is_none() {
         return Ok(());
@@ -93,7 +93,13 @@ pub(super) async fn reconcile(devices: &Devices<'_>) -> Result<(), HypervisorErr
         }
         requests::set(files, id, None)?;
     }
-    Ok(())
+    enforce_limits(devices.guest, devices.client).await
+}
+
+/// Applies the limits that QEMU's command line cannot express. It costs a guest without any nothing.
+pub(in super::super) async fn enforce_limits(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
+    let Some(spec) = guest.spec() else { return Ok(()) };
+    disk_limits::enforce(guest, client, &spec).await
 }
 
 /// Deletes the back ends that have no device, and then removes their devices from the specification.

@@ -79,6 +79,7 @@ pub(super) fn note(
         },
         HotplugChange::PlugDisk { .. }
         | HotplugChange::UnplugDisk { .. }
+        | HotplugChange::Adjust { .. }
         | HotplugChange::GrowDisk { .. } => {}
     }
     Ok(Call::Change)

@@ -1,0 +1,69 @@
+//! Applies a modification of an instance's resources to its running guest.
+//!
+//! A value that the request names is sent even if the configuration had it already. That applies a pending change.
+
+use super::{hotplug::Hotplug, modify::InstanceModify};
+use crate::{
+    calls::{Adjustment, HotplugChange},
+    model::{Cluster, Instance},
+    ops::{Plan, Refusal, lookup, plan_parts, volumes},
+    params::DiskParams,
+    spec::{DiskSpec, GuestSpec},
+};
+
+/// The adjustments of one modification, in order.
+#[derive(Debug, Default)]
+pub(super) struct Adjustments {
+    /// Each with whether its failure fails the job.
+    steps: Vec<(Adjustment, bool)>,
+}
+
+impl Adjustments {
+    pub(super) fn new(
+        op: &InstanceModify,
+        cluster: &Cluster,
+        before: &Instance,
+        after: &Instance,
+    ) -> Result<Self, Refusal> {
+        let mut all = Adjustments::default();
+        if before.up && op.hotplug != Hotplug::Never {
+            all.limit_disks(op, cluster, before, after);
+        }
+        match lookup::node_online(cluster, &before.primary) {
+            Err(why) if op.hotplug == Hotplug::Required && !all.steps.is_empty() => return Err(why),
+            Err(_) => all.steps.clear(),
+            Ok(_) => {}
+        }
+        Ok(all)
+    }
+
+    fn limit_disks(&mut self, op: &InstanceModify, cluster: &Cluster, before: &Instance, after: &Instance) {
+        let mut requested = volumes::settings_of(&op.disks);
+        if !requested.any(|disk| DiskParams::LIMITS.iter().any(|name| disk.params.get(name).is_some())) {
+            return;
+        }
+        // A new disk gets its limits when it is plugged in.
+        for disk in after.data_disks().iter().filter(|disk| before.disks.iter().any(|it| it.id == disk.id)) {
+            let params = DiskSpec::of(cluster, disk).params;
+            self.steps.push((Adjustment::DiskLimits { disk: disk.id, params }, true));
+        }
+    }
+
+    /// Returns a guest's specification after all of them have succeeded.
+    pub(super) fn applied_to(&self, mut guest: GuestSpec) -> GuestSpec {
+        self.steps.iter().for_each(|(adjustment, _)| adjustment.apply(&mut guest));
+        guest
+    }
+
+    /// Adds the steps, which come last and have no undo: the guest may use what it gets at once.
+    pub(super) fn plan(&self, plan: Plan, instance: &Instance) -> Plan {
+        self.steps.iter().fold(plan, |plan, (adjustment, is_required)| {
+            let name = &instance.name;
+            let advice =
+                format!("the change takes effect at the next start (gnt-instance reboot -t full {name})");
+            let call =
+                plan_parts::hotplug(instance, HotplugChange::Adjust { adjustment: adjustment.clone() });
+            if *is_required { plan.kept(call, advice) } else { plan.attempt(call, advice) }
+        })
+    }
+}
