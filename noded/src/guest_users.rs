@@ -21,7 +21,7 @@ use std::{
 
 use muster_host::{
     Command, Config, FileError, MODE_PRIVATE, MODE_PUBLIC, OpenFiles, Process, failed, find_program,
-    make_dir, make_private_dir, read_text, remove_file, spawn_detached, write_whole,
+    make_dir, make_private_dir, read_text, remove_file, write_whole,
 };
 use uuid::Uuid;
 
@@ -86,6 +86,8 @@ pub(crate) struct GuestProgram<'a> {
     pub(crate) keeps_buffers: bool,
     pub(crate) files: OpenFiles,
     pub(crate) log: &'a File,
+    /// Takes its standard output instead of the log.
+    pub(crate) stdout: Option<File>,
 }
 
 impl GuestUsers {
@@ -113,7 +115,7 @@ impl GuestUsers {
     }
 
     /// The number of a guest's user and group: always the same one, on all nodes with the same configuration.
-    fn uid(&self, guest: Uuid) -> Option<u32> {
+    pub(crate) fn uid(&self, guest: Uuid) -> Option<u32> {
         let uids = self.uids.as_ref()?;
         let count = u128::from(uids.end() - uids.start()) + 1;
         let place = u32::try_from(guest.as_u128() % count).expect("less than the number of users");
@@ -232,7 +234,9 @@ impl GuestUsers {
     }
 
     fn spawn_with(&self, guest: Uuid, program: GuestProgram<'_>, limit: Limit) -> io::Result<Process> {
-        spawn_detached("env", &self.env_arguments(guest, &program, limit)?, &program.files, program.log)
+        let (arguments, log) = (&self.env_arguments(guest, &program, limit)?, program.log);
+        Command { program: Path::new("env"), arguments, env: &[], directory: Path::new("/"), log }
+            .spawn_to(program.stdout.as_ref().unwrap_or(log), &program.files)
     }
 
     /// Returns the arguments with which `env` runs a program as a guest's user.

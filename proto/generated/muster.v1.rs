@@ -12293,7 +12293,7 @@ pub struct GuestDisk {
     pub id: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]
     pub pool: ::prost::alloc::string::String,
-    /// port:N, bus:N, or firmware for the UEFI variable store; unset while the guest has no device for it.
+    /// port:N, bus:N, firmware for the UEFI variable store, or tpm; unset while the guest has no device for it.
     #[prost(string, optional, tag = "6")]
     pub slot: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, tag = "7")]
@@ -15809,6 +15809,9 @@ pub struct InstanceInfo {
     /// The volume with its UEFI variables.
     #[prost(message, optional, tag = "61")]
     pub firmware_store: ::core::option::Option<DiskInfo>,
+    /// The volume with the state of its TPM.
+    #[prost(message, optional, tag = "76")]
+    pub tpm_store: ::core::option::Option<DiskInfo>,
     /// Set if its guest has failed, or was restarted automatically in the last ten minutes.
     #[prost(message, optional, tag = "62")]
     pub restart: ::core::option::Option<RestartInfo>,

@@ -106,7 +106,10 @@ fn section<T: Params>(title: &str, intro: &str) -> String {
     let for_teams = Vec::from_iter(T::TABLE.iter().filter(|def| def.is_for_teams).map(|def| code(def.name)));
     text += &format!("\nA [confined caller](teams.md#confinement) may set only {}.\n", for_teams.join(", "));
     for (alias, names) in T::ALIASES {
-        text += &format!("\n`{alias}` sets `{}`.\n", names.join("` and `"));
+        text += &format!(
+            "\n`{alias}` sets `{}`.\n",
+            names.join(if names.len() > 2 { "`, `" } else { "` and `" })
+        );
     }
     if !T::OTHERS.is_empty() {
         let rows = T::OTHERS.iter().map(|def| vec![code(def.name), handling(def), def.doc.to_owned()]);

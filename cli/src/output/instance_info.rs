@@ -61,6 +61,7 @@ pub(crate) fn yaml(instance: &InstanceRow, scope: Scope) -> Yaml {
     entries.extend(instance.cloud_init.as_ref().map(|seed| ("cloud-init", cloud_init(seed))));
     let store = instance.firmware_store.as_ref();
     entries.extend(store.map(|store| ("UEFI variable store", firmware_store(store, scope))));
+    entries.extend(instance.tpm_store.as_ref().map(|store| ("TPM state", firmware_store(store, scope))));
     let snapshots = instance.snapshots.iter().map(|it| Yaml::text(&it.name));
     entries.extend((!instance.snapshots.is_empty()).then(|| ("Snapshots", Yaml::list(snapshots))));
     entries.extend(instance.ganeti_way_back.as_ref().map(|state| ("Way back to Ganeti", Yaml::text(state))));

@@ -93,6 +93,7 @@ pub(crate) fn instance_json(instance: &InstanceRow) -> Json {
     object.insert("private_osparams".to_owned(), json!(instance.os_params_private));
     object.insert("cloud_init".to_owned(), json!(instance.cloud_init.as_ref().map(cloud_init_json)));
     object.insert("firmware_store".to_owned(), json!(instance.firmware_store.as_ref().map(disk_json)));
+    object.insert("tpm_store".to_owned(), json!(instance.tpm_store.as_ref().map(disk_json)));
     object.extend(health::members(instance));
     Json::Object(object)
 }

@@ -74,7 +74,7 @@ pub(crate) fn names(instances: &[InstanceInfo], exports: &[ExportInfo]) -> BTree
                 }),
             );
         }
-        for disk in instance.disks.iter().chain(&instance.firmware_store) {
+        for disk in instance.disks.iter().chain(&instance.firmware_store).chain(&instance.tpm_store) {
             let prefix = if disk.given_name.is_some() { "" } else { "disk " };
             let name = format!("{prefix}{} of {}", disk.name, instance.name);
             names.extend(disk.mirrors.iter().map(|copy| (copy.uuid.clone(), format!("replica of {name}"))));

@@ -57,7 +57,7 @@ fn owners(instances: &[InstanceInfo]) -> HashMap<&str, Owner> {
     let mut owners = HashMap::new();
     for instance in instances {
         let owner = |pool: &str, disk| Owner { pool: pool.to_owned(), instance: instance.name.clone(), disk };
-        for disk in instance.disks.iter().chain(&instance.firmware_store) {
+        for disk in instance.disks.iter().chain(&instance.firmware_store).chain(&instance.tpm_store) {
             let names =
                 disk.mirrors.iter().flat_map(|it| [&it.uuid, &it.volume]).chain([&disk.uuid, &disk.volume]);
             owners.extend(names.map(|name| (name.as_str(), owner(&disk.pool, disk.name.clone()))));

@@ -34,7 +34,12 @@ pub fn recovery_text(instance: &InstanceInfo) -> Option<String> {
 /// Returns the disk that has that error, if it is known.
 pub fn failed_disk(instance: &InstanceInfo) -> Option<&DiskInfo> {
     let volume = &io_error(instance)?.volume_uuid;
-    instance.disks.iter().chain(&instance.firmware_store).find(|disk| disk.uuid == *volume)
+    instance
+        .disks
+        .iter()
+        .chain(&instance.firmware_store)
+        .chain(&instance.tpm_store)
+        .find(|disk| disk.uuid == *volume)
 }
 
 /// Explains that error, and how the guest resumes.

@@ -16,5 +16,7 @@ pub use slot::{BUS_SLOT_FIRST, PORTS_MAX, Slot};
 
 /// Most disks of an instance, as in Ganeti.
 pub const DISKS_MAX: usize = 16;
+/// Most volumes of an instance: its disks, its UEFI variable store and the state of its TPM.
+pub const VOLUMES_MAX: usize = DISKS_MAX + 2;
 /// Most NICs of an instance, as in Ganeti.
 pub const NICS_MAX: usize = 8;

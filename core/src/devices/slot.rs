@@ -18,6 +18,8 @@ pub enum Slot {
     Port(u8),
     /// The flash chip that holds the UEFI variables: see [`crate::model::Instance::firmware_store`].
     Firmware,
+    /// The TPM, whose state the volume holds.
+    Tpm,
 }
 
 impl Slot {
@@ -29,11 +31,16 @@ impl Slot {
         free().find(|port| peers.iter().all(|peer| peer < port)).or_else(|| free().next())
     }
 
+    /// Whether its volume is a store of the machine, which the guest's operating system does not see as a disk.
+    pub fn is_store(self) -> bool {
+        matches!(self, Slot::Firmware | Slot::Tpm)
+    }
+
     /// Returns the number of the root port, if it is one.
     pub fn port(self) -> Option<u8> {
         match self {
             Slot::Port(number) => Some(number),
-            Slot::Bus(_) | Slot::Firmware => None,
+            Slot::Bus(_) | Slot::Firmware | Slot::Tpm => None,
         }
     }
 }
@@ -44,6 +51,7 @@ impl std::fmt::Display for Slot {
             Slot::Bus(number) => write!(f, "bus:{number}"),
             Slot::Port(number) => write!(f, "port:{number}"),
             Slot::Firmware => f.write_str("firmware"),
+            Slot::Tpm => f.write_str("tpm"),
         }
     }
 }
@@ -56,7 +64,8 @@ impl std::str::FromStr for Slot {
             ("port", number @ ..PORTS_MAX) => Some(Slot::Port(number)),
             _ => None,
         });
-        let slot = slot.or((text == "firmware").then_some(Slot::Firmware));
+        let slot =
+            slot.or_else(|| [Slot::Firmware, Slot::Tpm].into_iter().find(|store| store.to_string() == text));
         slot.ok_or_else(|| "expected port:0 to port:31, or bus:5 to bus:8".to_owned())
     }
 }

@@ -136,7 +136,7 @@ impl GuestSpec {
 /// Returns an ID that changes when the first disk gets new volumes, as in a rollback or an import, but not when its copies
 /// swap roles.
 fn vm_generation_id(instance: &Instance) -> Uuid {
-    let first = instance.disks.iter().find(|disk| disk.slot != Slot::Firmware);
+    let first = instance.disks.iter().find(|disk| !disk.slot.is_store());
     first.map_or(instance.uuid, |disk| {
         disk.mirrors.iter().map(|it| it.volume.name).fold(disk.volume.name, Uuid::min)
     })

@@ -173,7 +173,7 @@ pub struct Instance {
     pub primary: NodeName,
     /// Determines where it can run: see [`Instance::derive_template`].
     pub template: DiskTemplate,
-    /// The [data disks](Instance::data_disks), and then the [UEFI variable store](Instance::firmware_store) if there is one.
+    /// The [data disks](Instance::data_disks), and then its [stores](Slot::is_store).
     #[serde(deserialize_with = "exact")]
     pub disks: Vec<Disk>,
     #[serde(deserialize_with = "exact")]
@@ -235,12 +235,12 @@ impl Instance {
     /// Returns the volume with the UEFI variables. It is mirrored, moved and exported as a disk, but users, hooks and OS
     /// scripts do not see it as one.
     pub fn firmware_store(&self) -> Option<&Disk> {
-        self.disks.last().filter(|disk| disk.slot == Slot::Firmware)
+        self.disks.iter().rfind(|disk| disk.slot == Slot::Firmware)
     }
 
     /// Returns the disks that the guest's operating system sees.
     pub fn data_disks(&self) -> &[Disk] {
-        &self.disks[..self.disks.len() - usize::from(self.firmware_store().is_some())]
+        &self.disks[..self.disks.partition_point(|disk| !disk.slot.is_store())]
     }
 
     /// Returns the size of the disk at an index in MiB, or 0 if there is none.

@@ -7,7 +7,6 @@ use uuid::Uuid;
 use super::{Cluster, Export, Instance};
 use crate::{
     access::{Allowed, DEFAULT_PROJECT, Project, Resource, Usage},
-    devices::Slot,
     names::ProjectName,
     refusal::Refusal,
 };
@@ -55,7 +54,7 @@ impl Usage {
     pub(crate) fn of(cluster: &Cluster, instance: &Instance) -> Self {
         let be = cluster.be_of(instance);
         let disks = instance.disks.iter().chain(instance.snapshot_disks().map(|(_, disk)| disk));
-        let disk_mib = disks.filter(|disk| disk.slot != Slot::Firmware).map(|disk| disk.size_mib).sum();
+        let disk_mib = disks.filter(|disk| !disk.slot.is_store()).map(|disk| disk.size_mib).sum();
         Usage([1, be.vcpus.0.into(), be.memory_mib(), disk_mib])
     }
 

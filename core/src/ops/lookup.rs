@@ -86,7 +86,7 @@ pub(super) fn device<D: Device>(
     })
 }
 
-/// Returns the index of a disk or of the UEFI variable store. `-1` is the last data disk.
+/// Returns the index of a disk or of a store. `-1` is the last data disk.
 pub(super) fn volume(instance: &Instance, wanted: &DeviceRef) -> Result<usize, Refusal> {
     let disks = if *wanted == DeviceRef::Last { instance.data_disks() } else { &instance.disks };
     device(&instance.name, disks, wanted)

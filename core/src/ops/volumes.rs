@@ -57,8 +57,11 @@ pub(super) fn allocate(
 
 /// Labels the first volume of a disk with the disk's name, by which some providers address it.
 pub(super) fn set_label(info: &mut VolumeInfo, name: Option<&str>) {
-    // `-s`, `--swap-size` and UEFI give these names to the disks of every instance.
-    if name.is_some_and(|name| ["sda", "sdb", super::instance::disks::FIRMWARE_STORE_NAME].contains(&name)) {
+    // `-s`, `--swap-size`, UEFI and a TPM give these names to the disks of every instance.
+    if name.is_some_and(|name| {
+        ["sda", "sdb"].contains(&name)
+            || super::instance::stores::NAMES.iter().any(|(_, store)| *store == name)
+    }) {
         // An adopted volume is not known by a made-up label.
         info.set_unique_label(name.filter(|_| !info.adopted));
     } else {

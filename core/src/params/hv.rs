@@ -9,9 +9,12 @@ use super::{
 };
 use crate::{amounts::VCPUS_MAX, names::OsName};
 
+/// The switches that `windows` sets.
+const WINDOWS: &[&str] = &["tpm", "secure_boot", "hyperv", "vmgenid", "use_localtime"];
+
 params! {
     /// The resolved hypervisor parameters of an instance.
-    HvParams, kind: "hypervisor", others: OTHERS, aliases: &[], complete: |_| ();
+    HvParams, kind: "hypervisor", others: OTHERS, aliases: &[("windows", WINDOWS)], complete: HvParams::imply;
 
     /// QEMU accelerator. `auto` uses KVM where the node supports it, and TCG elsewhere.
     accel: Accel = "auto", AtStart;
@@ -32,8 +35,15 @@ params! {
     cpu_cores: Count<0, VCPUS_MAX> = "0", AtStart, for_teams;
     /// Threads per core; 0 lets QEMU derive it.
     cpu_threads: Count<0, VCPUS_MAX> = "0", AtStart, for_teams;
-    /// Firmware: SeaBIOS, or OVMF without Secure Boot. Ganeti does not have this parameter.
+    /// Firmware: SeaBIOS, or OVMF. Ganeti does not have this parameter.
     firmware: Firmware = "bios", AtStart, for_teams;
+    /// Boots only signed loaders, with Microsoft's keys enrolled. It implies `firmware=uefi`, and needs a `q35` machine.
+    /// Ganeti does not have this parameter.
+    secure_boot: bool = "False", AtStart, for_teams;
+    /// Gives the guest a TPM 2.0, whose state is stored beside its disks. Ganeti does not have this parameter.
+    tpm: bool = "False", AtStart, for_teams;
+    /// Offers Hyper-V enlightenments under KVM, which speed up Windows. Ganeti does not have this parameter.
+    hyperv: bool = "False", AtStart, for_teams;
     /// Kernel on the node to boot. It takes precedence over `boot_order` and over the kernel of the OS definition.
     kernel_path: Option<HostPath> = "", AtStart;
     /// Initial RAM disk on the node, for `kernel_path`.
@@ -149,6 +159,13 @@ const OTHERS: &[ParamDef] = &[
 impl HvParams {
     /// The parameters with the contents of the CD-ROM drives.
     pub const CDROMS: [&str; 2] = ["cdrom_image_path", "cdrom2_image_path"];
+
+    /// Sets the values that others imply.
+    fn imply(&mut self) {
+        if self.secure_boot {
+            self.firmware = Firmware::Uefi;
+        }
+    }
 
     /// Returns the uploaded image in each CD-ROM drive.
     pub fn uploaded_cdroms(&self) -> [Option<&OsName>; 2] {

@@ -39,6 +39,13 @@ impl HvParams {
                 "muster, unless machine_version is a pc type",
             );
         }
+        if self.secure_boot && self.machine_version.chipset() != Chipset::Q35 {
+            let accepted = "a q35 type, because secure_boot needs its protected firmware memory";
+            return wrong("machine_version", self.machine_version.as_str(), accepted);
+        }
+        if self.secure_boot && self.kernel_path.is_some() {
+            return wrong("secure_boot", "True", "false, because the firmware does not verify kernel_path");
+        }
         for (name, path) in self.paths() {
             if !roots.clone().any(|root| std::path::Path::new(&path).starts_with(root.as_str())) {
                 let listed: Vec<&str> = roots.map(FilePath::as_str).collect();
@@ -72,6 +79,16 @@ impl GuestSpec {
                 let accepted = "an absolute path, or the name of an ISO image in gnt-os list";
                 return wrong(HvParams::CDROMS[index], name.as_str(), accepted);
             }
+        }
+        if self.hv.tpm && self.tpm_store().is_none() {
+            let accepted = match self.disks.is_empty() {
+                true => "false, because an instance without disks cannot store a TPM's state".to_owned(),
+                false => format!(
+                    "a volume for its state: add one with gnt-instance modify -H tpm=true {}",
+                    self.name
+                ),
+            };
+            return wrong("tpm", "True", &accepted);
         }
         self.check_topology()?;
         self.check_addresses()?;

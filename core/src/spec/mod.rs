@@ -58,7 +58,7 @@ pub struct GuestSpec {
     pub once: StartParams,
     /// Number of root ports.
     pub ports: u8,
-    /// The [data disks](GuestSpec::data_disks), and the [UEFI variable store](GuestSpec::firmware_store) if there is one.
+    /// The [data disks](GuestSpec::data_disks), and its [stores](Slot::is_store).
     pub disks: Vec<DiskSpec>,
     /// Without NICs whose mode is `none`.
     pub nics: Vec<NicSpec>,
@@ -179,15 +179,20 @@ impl DiskSpec {
 }
 
 impl GuestSpec {
-    /// Iterates over the disks without the UEFI variable store.
+    /// Iterates over the disks without the stores.
     pub fn data_disks(&self) -> impl Iterator<Item = &DiskSpec> {
-        self.disks.iter().filter(|disk| !disk.is_firmware_store())
+        self.disks.iter().filter(|disk| !disk.slot.is_some_and(Slot::is_store))
     }
 
     /// Returns the volume for the UEFI variables, which the guest uses if its `firmware` is `uefi`. Without one, such a guest
     /// loses its variables when it stops.
     pub fn firmware_store(&self) -> Option<&DiskSpec> {
         self.disks.iter().find(|disk| disk.is_firmware_store())
+    }
+
+    /// Returns the volume with the state of its TPM, if it has a TPM.
+    pub fn tpm_store(&self) -> Option<&DiskSpec> {
+        self.disks.iter().find(|disk| self.hv.tpm && disk.slot == Some(Slot::Tpm))
     }
 
     /// Whether a user-mode NIC lets the guest connect to the loopback addresses of its node.

@@ -376,7 +376,7 @@ fn fill_mirrors(
 ) {
     info.degraded = degraded(cluster, instance, mirrors);
     let copies = instance.disks.iter().flat_map(|disk| &disk.mirrors);
-    let disks = info.disks.iter_mut().chain(&mut info.firmware_store);
+    let disks = info.disks.iter_mut().chain(&mut info.firmware_store).chain(&mut info.tpm_store);
     for (info, copy) in disks.flat_map(|disk| &mut disk.mirrors).zip(copies) {
         let Some(mirror) = mirror_of(cluster, instance, mirrors, copy) else { continue };
         info.mirror = v1::MirrorStatus::from(mirror.status).into();
@@ -387,7 +387,12 @@ fn fill_mirrors(
 /// Adds the progress in bytes to the replicas that are syncing.
 fn fill_sync_bytes(info: &mut v1::InstanceInfo, guest: Option<&v1::GuestState>) {
     let Some(guest) = guest else { return };
-    let replicas = info.disks.iter_mut().chain(&mut info.firmware_store).flat_map(|disk| &mut disk.mirrors);
+    let replicas = info
+        .disks
+        .iter_mut()
+        .chain(&mut info.firmware_store)
+        .chain(&mut info.tpm_store)
+        .flat_map(|disk| &mut disk.mirrors);
     for replica in replicas.filter(|replica| replica.mirror() == v1::MirrorStatus::Syncing) {
         if let Some(mirror) = guest.mirrors.iter().find(|mirror| mirror.copy_uuid == replica.uuid) {
             replica.done_bytes = mirror.done_bytes.min(mirror.total_bytes);

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, iter::successors, path::Path};
 
 use muster_core::{
     calls::GenerationRef,
-    devices::DISKS_MAX,
+    devices::VOLUMES_MAX,
     model::{Export, backup::GENERATIONS_MAX},
     names::GenerationName,
 };
@@ -60,7 +60,7 @@ fn entries(path: &Path) -> Result<Vec<Entry>> {
             Some(name) => exists(name.file(*index, IMAGE)) && exists(name.file(*index, SUMS)),
             None => exists(Export::image(*index)),
         };
-        let disks = (0..=DISKS_MAX).take_while(has_disk).map(|_| 1).sum();
+        let disks = (0..VOLUMES_MAX).take_while(has_disk).map(|_| 1).sum();
         Entry { name: name.map(String::from), disks }
     };
     let plain = files.contains(EXPORT_MANIFEST).then_some(None);

@@ -9,7 +9,7 @@ use std::{
     path::Path,
 };
 
-use muster_core::{devices::DISKS_MAX, model::Export, names::GenerationName};
+use muster_core::{devices::VOLUMES_MAX, model::Export, names::GenerationName};
 use muster_host::{failed, remove_dir, remove_file};
 
 use super::{
@@ -49,7 +49,7 @@ pub(super) fn remove(directory: &Directory, names: &[GenerationName], proceed: P
     }
     directory.sync()?;
     let (pruned, mut result) = (directory.generations(PRUNED)?, Ok(()));
-    for index in 0..=DISKS_MAX {
+    for index in 0..VOLUMES_MAX {
         result = result.and(compact(directory, &pruned, index, proceed));
     }
     let entries = directory.entries()?;

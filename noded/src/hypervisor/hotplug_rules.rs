@@ -28,7 +28,7 @@ pub enum HotplugError {
     NotOpen(Uuid),
     #[error("the guest runs with disk_type=ide, and IDE has no hotplug; shut the instance down first")]
     Ide,
-    #[error("the UEFI variable store cannot be hotplugged")]
+    #[error("the UEFI variable store and the TPM cannot be hotplugged")]
     FirmwareStore,
     #[error(
         "{device} was created before release 0.2.0, and its address on the root bus has no hotplug; shut the instance \
@@ -180,7 +180,7 @@ fn port(slot: Slot, device: String) -> Result<u8, HotplugError> {
     match slot {
         Slot::Port(number) => Ok(number),
         Slot::Bus(_) => Err(HotplugError::RootBus { device }),
-        Slot::Firmware => Err(HotplugError::FirmwareStore),
+        Slot::Firmware | Slot::Tpm => Err(HotplugError::FirmwareStore),
     }
 }
 

@@ -41,7 +41,9 @@ pub use error::{HypervisorError, IoError};
 pub use hotplug_rules::HotplugError;
 pub use muster_core::hypervisor::HypervisorKind;
 pub(crate) use qemu::{configure_replica_timeout, watch_host_cpu};
-pub use qemu::{parse_agent_interfaces, thaw_guard_main};
+pub use qemu::{
+    decode_tpm_state, parse_agent_interfaces, secure_boot_writes, thaw_guard_main, tpm_relay_main,
+};
 pub use stats::{DiskStats, GuestStats, NicStats};
 
 /// A request to start or receive a guest.

@@ -195,6 +195,7 @@ impl<'a> Runner<'a> {
             groups: &[],
             disk_bytes_max: file_bytes_max,
             keeps_buffers: false,
+            stdout: None,
             files,
             log: &log,
         });

@@ -139,7 +139,8 @@ impl Qmp {
         timeout(CONNECT_LIMIT, connecting).await.map_err(silent)?
     }
 
-    async fn greet(stream: UnixStream) -> Result<Self, QmpError> {
+    /// Takes over a connected socket, and waits until QEMU serves it or exits.
+    pub(crate) async fn greet(stream: UnixStream) -> Result<Self, QmpError> {
         let (reader, writer) = stream.into_split();
         let mut reader = BufReader::new(reader);
         let ended = || QmpError::Ended { what: "the handshake".to_owned() };
@@ -156,7 +157,7 @@ impl Qmp {
         let client = Qmp { writer, passing, in_band, shared, ended, _reader: stop.drop_guard() };
         let out_of_band = greeting.qmp.capabilities.iter().any(|capability| capability == "oob");
         let enable = if out_of_band { json!({ "enable": ["oob"] }) } else { Value::Null };
-        client.execute("qmp_capabilities", enable).await?;
+        client.exchange("qmp_capabilities", &enable, Mode::Ordinary, None).await?;
         Ok(client)
     }
 
@@ -165,6 +166,11 @@ impl Qmp {
         let mode = if command.awaits_flush { Mode::AwaitsFlush } else { Mode::Ordinary };
         let reply = self.send(command.name, command.arguments.take(), mode, None).await?;
         command.decode(reply)
+    }
+
+    /// Executes a command whose outcome must be known before the next, and waits until QEMU answers or exits.
+    pub(crate) async fn run_patiently<R>(&self, command: Command<R>) -> Result<R, QmpError> {
+        command.decode(self.exchange(command.name, &command.arguments, Mode::Ordinary, None).await?)
     }
 
     /// Executes a command by name within [`COMMAND_LIMIT`], and returns its raw reply.

@@ -198,8 +198,8 @@ pub(crate) fn block_resize(node: &str, bytes: u64) -> Command {
 }
 
 /// Runs a `qemu-io` request on a node. The reply does not say whether it has failed.
-pub(crate) fn qemu_io(node: &str, request: &str) -> Command {
-    Command::action(
+pub(crate) fn qemu_io(node: &str, request: &str) -> Command<String> {
+    Command::query(
         "human-monitor-command",
         json!({ "command-line": format!("qemu-io {node} \"{request}\"") }),
     )

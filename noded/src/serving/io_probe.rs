@@ -151,6 +151,7 @@ async fn read_with_io_uring(users: &GuestUsers, owner: Uuid, program: QemuProgra
     let name = program.name;
     let command = GuestProgram {
         keeps_buffers: false,
+        stdout: None,
         name,
         arguments: &arguments,
         groups: &[],

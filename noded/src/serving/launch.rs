@@ -127,6 +127,7 @@ impl Serving {
         let program = GuestProgram {
             name: PROGRAM,
             keeps_buffers: true,
+            stdout: None,
             arguments: &arguments,
             groups: &[],
             disk_bytes_max: backing.bytes,

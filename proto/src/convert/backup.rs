@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use muster_core::{
     calls::{BackupCall, BackupImage, DumpName, Dumps, GenerationRef, VolumeCopy},
-    devices::DISKS_MAX,
+    devices::VOLUMES_MAX,
     model::{
         Cluster, Export, Snapshot,
         backup::{BackupSchedule, Generation},
@@ -92,14 +92,14 @@ impl Field for Dumps {
     }
 }
 
-/// The index of a disk, or of the UEFI variable store after the last one.
+/// The index of a disk, or of a store after the last one.
 impl Field for usize {
     type Wire = u32;
 
     fn read(field: &'static str, wire: u32) -> Result<Self, WireError> {
         usize::try_from(wire)
             .ok()
-            .filter(|it| *it <= DISKS_MAX)
+            .filter(|it| *it < VOLUMES_MAX)
             .ok_or_else(|| WireError::wrong(field, &wire.to_string(), "expected 0 to 16"))
     }
 

@@ -2,7 +2,7 @@
 
 use muster_core::{
     calls::{CallAnswer, Image, MirrorStatus, NodeCall, Output, disk_path_key},
-    devices::{DISKS_MAX, PoolName},
+    devices::{DISKS_MAX, PoolName, VOLUMES_MAX},
     model::Export,
     spec::DiskSpec,
     text::visible_line,
@@ -121,7 +121,7 @@ impl TryFrom<v1::ImageRef> for Image {
             Wire::Export(w) => {
                 let export = fields::uuid("export_uuid", &w.export_uuid)?;
                 // A file name of ours and nothing else: it becomes part of a path on the node.
-                if !(0..=DISKS_MAX).any(|index| Export::image(index) == w.name) {
+                if !(0..VOLUMES_MAX).any(|index| Export::image(index) == w.name) {
                     return Err(WireError::wrong("name", &w.name, "expected sda.raw to sdq.raw"));
                 }
                 Image::Export { export, name: w.name }
@@ -315,7 +315,7 @@ mod tests {
 
     #[test]
     fn an_image_name_is_no_path() {
-        for name in ["", "../sda.raw", "/etc/passwd", "sda.raw/..", "sdr.raw"] {
+        for name in ["", "../sda.raw", "/etc/passwd", "sda.raw/..", "sds.raw"] {
             let export =
                 v1::ExportImage { export_uuid: uuid::Uuid::nil().to_string(), name: name.to_owned() };
             let wire = v1::ImageRef { image: Some(v1::image_ref::Image::Export(export)), volume: None };

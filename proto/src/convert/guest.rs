@@ -8,7 +8,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use muster_core::{
-    devices::{DISKS_MAX, DeviceName, NICS_MAX, PORTS_MAX, Slot},
+    devices::{DeviceName, NICS_MAX, PORTS_MAX, Slot, VOLUMES_MAX},
     params::{Accel, Overrides, ParamSet, ParamValue, Params},
     spec::{DiskSpec, GuestSpec, Machine, NetworkSpec, NicSpec, StartParams},
 };
@@ -146,8 +146,8 @@ impl TryFrom<v1::Guest> for GuestSpec {
         fields::count(
             "guest.disks",
             disks.len(),
-            DISKS_MAX + 1,
-            "expected at most 16 and a UEFI variable store",
+            VOLUMES_MAX,
+            "expected at most 16, a UEFI variable store and a TPM's state",
         )?;
         fields::count("guest.nics", nics.len(), NICS_MAX, "expected at most 8")?;
         let image = |uuid| Option::read("guest.cdrom_image", uuid);

@@ -2,7 +2,7 @@
 //! epochs) are left empty for the master to fill in.
 
 use muster_core::{
-    devices::Device,
+    devices::{Device, Slot},
     disk_template::DiskTemplate,
     model::{Client, Cluster, Disk, Export, Instance, InstancesByNode, Nic, Node},
     params::{HvParams, Layer, MachineLayout, NicParams, Overrides, ParamValue, Params, resolve, settings},
@@ -161,6 +161,11 @@ fn disk_info(cluster: &Cluster, instance: &Instance, index: usize, disk: &Disk) 
     }
 }
 
+fn store_info(cluster: &Cluster, instance: &Instance, slot: Slot) -> Option<v1::DiskInfo> {
+    let (index, store) = instance.disks.iter().enumerate().find(|(_, disk)| disk.slot == slot)?;
+    Some(disk_info(cluster, instance, index, store))
+}
+
 fn nic_info(cluster: &Cluster, instance: &Instance, nic: &Nic) -> v1::NicInfo {
     let (layer, own) = cluster.connected_layer(instance, nic);
     v1::NicInfo {
@@ -237,9 +242,8 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
         os_params,
         os_params_private: private.iter().map(|(name, _)| name.to_owned()).collect(),
         cloud_init: instance.cloud_init.as_deref().map(cloud_init::info),
-        firmware_store: instance
-            .firmware_store()
-            .map(|disk| disk_info(cluster, instance, instance.data_disks().len(), disk)),
+        firmware_store: store_info(cluster, instance, Slot::Firmware),
+        tpm_store: store_info(cluster, instance, Slot::Tpm),
         hypervisor: cluster.hypervisor.as_str().to_owned(),
         created_ms: instance.created_ms,
         modified_ms: instance.modified_ms,

@@ -145,7 +145,7 @@ fn each_qmp_command_is_sent_by_its_owner() {
         ("Command::action(", &[RUN_STATE, "qmp/command.rs"]),
         (r#"::query(""#, &[BLOCK_JOBS, RUN_STATE, "qmp/command.rs"]),
         // The guest agent has a protocol of its own.
-        (r#".execute(""#, &["hypervisor/qemu/agent/mod.rs", "qmp/client.rs"]),
+        (r#".execute(""#, &["hypervisor/qemu/agent/mod.rs"]),
     ] {
         assert_eq!(files_with(text), owners, "the files with {text}");
     }

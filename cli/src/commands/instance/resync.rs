@@ -89,7 +89,7 @@ async fn wait(master: &Master, name: &InstanceName, flags: &OperationFlags) -> R
 }
 
 fn replicas(instance: &InstanceInfo) -> impl Iterator<Item = (&DiskInfo, &MirrorInfo)> {
-    let disks = instance.disks.iter().chain(&instance.firmware_store);
+    let disks = instance.disks.iter().chain(&instance.firmware_store).chain(&instance.tpm_store);
     disks.flat_map(|disk| disk.mirrors.iter().map(move |replica| (disk, replica)))
 }
 

@@ -229,10 +229,10 @@ impl Manifest {
 /// Checks the properties of devices that `add` chooses itself, and therefore does not check.
 fn check_devices(export: &Export, images: &[String]) -> Result<(), String> {
     let (disks, nics) = (&export.disks[..], export.nics.as_deref().unwrap_or_default());
-    let data = match disks {
-        [data @ .., ExportedDisk { slot: Slot::Firmware, size_mib: 1, .. }] if !data.is_empty() => data,
-        _ => disks,
-    };
+    let mut stores = BTreeSet::new();
+    let is_store =
+        |disk: &&ExportedDisk| disk.slot.is_store() && disk.size_mib == 1 && stores.insert(disk.slot);
+    let data = &disks[..disks.len() - disks.iter().skip(1).rev().take_while(is_store).count()];
     if data.len() > DISKS_MAX || nics.len() > NICS_MAX {
         return Err(format!("an instance can have at most {DISKS_MAX} disks and {NICS_MAX} NICs"));
     }
@@ -242,7 +242,7 @@ fn check_devices(export: &Export, images: &[String]) -> Result<(), String> {
         .is_none()
         .then(|| slot(&format!("bus:{}", usize::from(BUS_SLOT_FIRST) + disks.len())))
         .transpose()?;
-    let mut taken = BTreeSet::from([Slot::Firmware]);
+    let mut taken = BTreeSet::from([Slot::Firmware, Slot::Tpm]);
     let mut slots = data.iter().map(|disk| disk.slot).chain(nics.iter().map(|nic| nic.slot)).chain(implied);
     if let Some(slot) = slots.find(|slot| !taken.insert(*slot)) {
         return Err(format!("a device has the slot {slot}, which is taken or reserved"));

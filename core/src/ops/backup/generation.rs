@@ -28,6 +28,8 @@ const HARDWARE: [&str; 7] = [
     "scsi_controller_type",
     "use_localtime",
 ];
+/// More of them, which are saved only if they are on, because nodes before 0.3.0 do not know them.
+const OPTIONAL_HARDWARE: [&str; 2] = ["secure_boot", "tpm"];
 
 /// Lists the instance's own generations on the target node, from the oldest.
 fn generations<'a>(op: &BackupExport, cluster: &'a Cluster, instance: &Instance) -> Vec<&'a Export> {
@@ -119,9 +121,9 @@ pub(super) fn check(
         is_incremental: false,
         stored_bytes: 0,
         was_frozen: false,
-        hardware: Overrides::from_pairs(
-            hv.entries().map(|(def, value)| (def.name, value)).filter(|(name, _)| HARDWARE.contains(name)),
-        )?,
+        hardware: Overrides::from_pairs(hv.entries().map(|(def, value)| (def.name, value)).filter(
+            |(name, value)| HARDWARE.contains(name) || (OPTIONAL_HARDWARE.contains(name) && value == "True"),
+        ))?,
     };
     Ok((generation, pruned))
 }

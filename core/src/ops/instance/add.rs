@@ -285,8 +285,8 @@ fn add_devices(
             "the disk template {template} needs at least one disk: specify -s SIZE or --disk 0:size=SIZE"
         )));
     }
-    if draft.needs_firmware_store() {
-        draft.add_firmware_store(state)?;
+    if draft.lacks_stores() {
+        draft.add_missing_stores(state)?;
     }
     draft.check_mirrorable()
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{draft::Draft, import::Omitted, nics};
 use crate::{
     calls::{BackupCall, Call, NodeCall, VolumeCopy},
-    devices::{DiskSettings, NicSettings},
+    devices::{DiskSettings, NicSettings, Slot},
     disk_template::DiskTemplate,
     hooks::Env,
     locks::{LockName, Locks},
@@ -78,12 +78,16 @@ impl CloneSource {
             snapshot.map_or(&instance.primary, |it| cluster.node_of_snapshot(instance, it, disk))
         };
         let disks = snapshot.map_or(&instance.disks, |it| &it.disks);
-        Ok(Original {
+        let mut original = Original {
             instance: instance.clone(),
             snapshot: self.snapshot.clone(),
             disks: disks.iter().map(|disk| (node_of(disk).clone(), disk.clone())).collect(),
             saved: describe(cluster, instance, snapshot.map(|it| &**it)),
-        })
+        };
+        // A TPM's keys identify one machine.
+        original.disks.retain(|(_, disk)| disk.slot != Slot::Tpm);
+        original.saved.disks.retain(|disk| disk.slot != Slot::Tpm);
+        Ok(original)
     }
 
     /// Returns the source, if its disks can be read and it still is what the job has locked.

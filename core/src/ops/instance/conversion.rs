@@ -81,8 +81,8 @@ impl Draft<'_> {
     /// Returns the storage that a modification requests for the disk at an index, if it may have to move.
     fn destination(&self, op: &InstanceModify, index: usize) -> Option<VolumeRequest> {
         let (data, disk) = (self.instance.data_disks(), &self.instance.disks[index]);
-        if index == data.len() {
-            // The UEFI variable store does not stay behind alone.
+        if disk.slot.is_store() {
+            // A store does not stay behind alone.
             return data
                 .iter()
                 .all(|it| it.volume.pool != disk.volume.pool)

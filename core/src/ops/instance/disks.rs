@@ -16,15 +16,10 @@ use crate::{
         mirror::mirroring::{self, Replica},
         plan_parts, volumes,
     },
-    params::{Firmware, Overrides},
+    params::Overrides,
     spec::DiskSpec,
     storage::VolumeRequest,
 };
-
-/// The name of the UEFI variable store, for the commands that act on one replica or volume.
-pub(crate) const FIRMWARE_STORE_NAME: &str = "efivars";
-/// The smallest volume. OVMF's variables take 528 KiB of it.
-const FIRMWARE_STORE_MIB: u64 = 1;
 
 /// Refuses a disk size that is out of bounds.
 pub(crate) fn check_size(label: &str, size_mib: u64) -> Result<(), Refusal> {
@@ -74,7 +69,7 @@ impl Draft<'_> {
         self.set_disk(index, settings)
     }
 
-    fn insert_volume(
+    pub(super) fn insert_volume(
         &mut self,
         index: usize,
         slot: Slot,
@@ -97,29 +92,6 @@ impl Draft<'_> {
             volumes::allocate(self.cluster, &self.instance, index, request, volume)?;
         self.add_replica(index, state);
         Ok(())
-    }
-
-    /// Appends a UEFI variable store, unless the instance has one. The node initialises it at the guest's first start.
-    pub(super) fn add_firmware_store(&mut self, state: CopyState) -> Result<(), Refusal> {
-        if self.instance.firmware_store().is_some() {
-            return Ok(());
-        }
-        let (index, name) = (self.instance.disks.len(), DeviceName::parse(FIRMWARE_STORE_NAME));
-        draft::name_free(&self.instance.disks, index, name.as_ref())?;
-        let request =
-            self.instance.disks.first().map(|disk| VolumeRequest::beside(&disk.volume)).unwrap_or_default();
-        self.insert_volume(index, Slot::Firmware, FIRMWARE_STORE_MIB, &request, state)?;
-        let store = &mut self.instance.disks[index];
-        if let Some(info) = store.volume.info.as_mut().map(Arc::make_mut) {
-            volumes::set_label(info, Some(FIRMWARE_STORE_NAME));
-        }
-        store.name = name;
-        Ok(())
-    }
-
-    /// Whether the instance boots with UEFI and has disks, beside which it can keep its variables.
-    pub(super) fn needs_firmware_store(&self) -> bool {
-        self.instance.template.has_disks() && self.cluster.hv_of(&self.instance).firmware == Firmware::Uefi
     }
 
     /// Gives a local disk a replica on the secondary node, if there is one.

@@ -324,8 +324,8 @@ pub(super) fn restore_disks(
         )));
     }
     for (index, saved) in export.disks.iter().enumerate() {
-        if saved.slot == Slot::Firmware {
-            draft.add_firmware_store(state)?;
+        if saved.slot.is_store() {
+            draft.add_store(saved.slot, state)?;
             continue;
         }
         let requested = requested.get(index).cloned().unwrap_or_default();

@@ -27,5 +27,6 @@ pub(super) mod remove;
 pub(super) mod rename;
 pub(super) mod shutdown;
 pub(super) mod start;
+pub(super) mod stores;
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use super::{
     conversion, disk_limits, disks,
     draft::Draft,
     hotplug::{self, Hotplug},
-    install, nics,
+    install, nics, stores,
 };
 use crate::{
     cloud_init::CloudInitChange,
@@ -207,16 +207,13 @@ impl InstanceModify {
         if converts {
             draft.convert(self, state(true))?;
         }
-        if self.hv.get("firmware").is_some()
-            && draft.needs_firmware_store()
-            && before.firmware_store().is_none()
-        {
+        if stores::PARAMETERS.iter().any(|name| self.hv.get(name).is_some()) && draft.lacks_stores() {
             if converts {
                 return Err(Refusal::invalid(
-                    "change the disk template and the firmware in separate commands".to_owned(),
+                    "change the disk template and the firmware or TPM in separate commands".to_owned(),
                 ));
             }
-            draft.add_firmware_store(state(mirroring::follows_now(given.cluster, before)))?;
+            draft.add_missing_stores(state(mirroring::follows_now(given.cluster, before)))?;
         }
         if given.context.is_confined {
             disk_limits::keep(given.cluster, before, &mut draft.instance);
@@ -266,7 +263,7 @@ fn disk_examples() -> Vec<(Cluster, InstanceModify)> {
     let qemu = || examples::in_sync("mail1");
     let stopped = |name| examples::with_instance(qemu(), name, |instance| instance.up = false);
     let cloud = InstanceModify {
-        hv: examples::params("firmware=uefi"),
+        hv: examples::params("firmware=uefi,tpm=true"),
         cloud_init: examples::cloud_init(),
         ..new("mail1")
     };

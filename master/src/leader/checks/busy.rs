@@ -9,7 +9,7 @@
 use std::{collections::BTreeSet, iter::once, sync::Arc};
 
 use muster_core::{
-    devices::{DISKS_MAX, NICS_MAX},
+    devices::{NICS_MAX, VOLUMES_MAX},
     engine::{Job, Stage},
     locks::{LockName, Locks},
     model::{Cluster, Instance},
@@ -129,7 +129,7 @@ fn files_of(job: &Job) -> impl Iterator<Item = String> {
         cleanups.chain(plan.steps.iter().filter_map(|step| step.call.file()))
     });
     // A job that has ended has no plan any more. It drew one position for its object, and at most three for each device.
-    let derived = (0..=3 * (DISKS_MAX + NICS_MAX)).map(|position| job.submission.context.uuid(position));
+    let derived = (0..=3 * (VOLUMES_MAX + NICS_MAX)).map(|position| job.submission.context.uuid(position));
     named.chain(derived).map(|uuid| uuid.to_string())
 }
 

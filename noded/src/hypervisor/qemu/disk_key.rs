@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 /// The key of the volume in that chip.
 const FLASH_KEY: &str = "efivars";
+const TPM_KEY: &str = "tpm";
 /// The name of a block node has at most 31 characters, which leaves this many for a [`DiskKey`].
 const KEY_DIGITS: usize = 20;
 
@@ -27,6 +28,15 @@ impl DiskKey {
 
     pub(super) fn is_flash(&self) -> bool {
         self.0 == FLASH_KEY
+    }
+
+    /// Returns the key of the device that uses a TPM's volume.
+    pub(super) fn tpm() -> Self {
+        DiskKey(TPM_KEY.to_owned())
+    }
+
+    pub(super) fn is_tpm(&self) -> bool {
+        self.0 == TPM_KEY
     }
 
     /// Whether it is not derived from a UUID.

@@ -214,7 +214,7 @@ impl DiskMover {
                 granularity: None,
                 speed: u64::from(bandwidth) << 20,
             };
-            Stack::lock(guest, client).await.start_mirror(&options).await?;
+            Stack::lock(guest, client).await.start_mirror(source, &options).await?;
         } else if fill.is_none() && MoveFill::applies(source, new) {
             // The earlier call may have started the mirror without an initial copy.
             return Err(failed(

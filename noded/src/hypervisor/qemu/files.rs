@@ -64,6 +64,8 @@ pub(crate) struct GuestFiles {
     pub(crate) seed: PathBuf,
     /// The UEFI variables of a guest that has no volume for them.
     pub(crate) efivars: PathBuf,
+    /// The directory with the working copy of its TPM's state.
+    pub(crate) tpm: PathBuf,
 }
 
 impl GuestFiles {
@@ -99,6 +101,7 @@ impl GuestFiles {
             vnc_address: folder.join("vnc_address"),
             seed: folder.join("seed.img"),
             efivars: folder.join("efivars.fd"),
+            tpm: folder.join("tpm"),
             folder,
         }
     }

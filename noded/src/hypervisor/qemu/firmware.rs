@@ -13,13 +13,16 @@ use std::{
 use muster_core::{params::Firmware, spec::GuestSpec};
 
 use super::{
-    argv::{StartMode, firmware::OVMF_CODE},
+    argv::{StartMode, firmware::code},
     files::{GuestFiles, file_error},
+    secure_boot,
     volumes::Volumes,
 };
 use crate::hypervisor::HypervisorError;
 
 const OVMF_VARS: &str = "/usr/share/OVMF/OVMF_VARS_4M.fd";
+/// The same with the distribution's platform key and Microsoft's keys.
+const OVMF_VARS_ENROLLED: &str = "/usr/share/OVMF/OVMF_VARS_4M.ms.fd";
 const STORE_BYTES: u64 = 1024 * 1024;
 /// The first sector of the template. It holds the firmware volume's header, so it is never zero in a store in use.
 const HEADER_BYTES: usize = 512;
@@ -36,7 +39,8 @@ pub(super) fn prepare(
         Firmware::Uefi => {}
     }
     let instance = guest.uuid;
-    let template = template(Path::new(OVMF_CODE), Path::new(OVMF_VARS))
+    let variables = if guest.hv.secure_boot { OVMF_VARS_ENROLLED } else { OVMF_VARS };
+    let template = template(Path::new(code(&guest.hv)), Path::new(variables))
         .map_err(|words| HypervisorError::Start { instance, words })?;
     let path = match (guest.firmware_store(), mode) {
         // The source still owns the volume, and sends the content with the guest's memory.
@@ -54,7 +58,9 @@ pub(super) fn prepare(
         }
     };
     initialise(&path, &template)
-        .map_err(|source| file_error("initialise the UEFI variables in", &path, source))
+        .map_err(|source| file_error("initialise the UEFI variables in", &path, source))?;
+    secure_boot::switch(&path, STORE_BYTES, &template, guest.hv.secure_boot)
+        .map_err(|source| file_error("apply secure_boot to the UEFI variables in", &path, source))
 }
 
 /// Reads the template of the variables, after checking that the code is installed too.

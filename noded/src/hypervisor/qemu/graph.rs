@@ -73,6 +73,11 @@ pub(super) async fn disks(guest: &Guest, client: &Qmp) -> Result<Vec<DiskNode>, 
     if let Some(store) = guest.spec().and_then(|spec| Some(spec.firmware_store()?.volume.name)) {
         disks.iter_mut().filter(|disk| disk.key.is_flash()).for_each(|disk| disk.address = store.to_string());
     }
+    if let Some(store) = guest.spec().and_then(|spec| Some(spec.tpm_store()?.volume.name))
+        && let Some(disk) = disks.iter_mut().find(|disk| disk.is(store))
+    {
+        (disk.device, disk.has_device) = (DiskKey::tpm(), true);
+    }
     Ok(disks)
 }
 
@@ -92,8 +97,9 @@ pub(super) fn inherit_device(guest: &Guest, from: &DiskNode, to: Uuid) -> Result
 fn parse_disks(nodes: &[BlockNode], devices: &[Property], moved: &Moved) -> Vec<DiskNode> {
     let disk = |node: &BlockNode| {
         let key = DiskKey(node.node_name.strip_prefix("disk")?.strip_suffix("-file")?.to_owned());
-        let exists =
-            |key: &DiskKey| key.is_flash() || devices.iter().any(|device| device.name == key.device());
+        let exists = |key: &DiskKey| {
+            key.is_flash() || key.is_tpm() || devices.iter().any(|device| device.name == key.device())
+        };
         let device = moved
             .devices
             .get(&key.0)

@@ -95,7 +95,8 @@ impl Guests {
         for socket in files.sockets().into_iter().chain([&*files.capture]) {
             gone(fs::remove_file(socket)).map_err(|source| file_error("remove", socket, source))?;
         }
-        gone(fs::remove_dir_all(&files.folder))
+        // The TPM's emulator may save its state once more after QEMU has exited.
+        gone(fs::remove_dir_all(&files.folder).or_else(|_| fs::remove_dir_all(&files.folder)))
             .map_err(|source| file_error("remove", &files.folder, source))?;
         self.unlist(instance);
         Ok(())

@@ -30,7 +30,7 @@ use super::{
     released,
     replicas::Records,
     shutdown::{self, MIRRORS_LIMIT},
-    snapshot, stats, vnc,
+    snapshot, stats, tpm, vnc,
     volumes::Volumes,
 };
 use crate::{
@@ -192,7 +192,10 @@ impl Launcher {
         firmware::prepare(&self.volumes, guest, begin, files)?;
         let mut layout = argv::layout::of(guest);
         let taps = connect_nics(guest, machine.accel, &mut layout, begin, &mut open).await?;
-        let resources = Resources { files, sockets, disks, taps, kernel, cdroms, vnc };
+        let log = program_log::create(&files.log);
+        let log = log.map_err(|source| file_error("write", &files.log, source))?;
+        let (tpm, stdout) = tpm::start(&self.volumes, guest, begin, files, (&mut open, &log))?.unzip();
+        let resources = Resources { files, sockets, disks, taps, kernel, cdroms, vnc, tpm };
         let mut spec = GuestSpec { layout: Some(Box::new(layout)), ..guest.clone() };
         let arguments = argv::arguments(&spec, &machine, &resources, begin);
         let groups = if machine.accel == Accel::Kvm { probe::kvm_groups() } else { None };
@@ -201,8 +204,6 @@ impl Launcher {
             Record { instance, generation: guest.generation, spec: Some(Arc::new(spec)), ended: None };
         // Before the process: whatever dies in between, the guest is found.
         record.write(files).map_err(|source| file_error("write", &files.record, source))?;
-        let log = program_log::create(&files.log);
-        let log = log.map_err(|source| file_error("write", &files.log, source))?;
         let program = GuestProgram {
             name: PROGRAM,
             arguments: &arguments,
@@ -211,6 +212,7 @@ impl Launcher {
             keeps_buffers: resources.disks.iter().any(|disk| disk.is_direct(&guest.hv)),
             files: open,
             log: &log,
+            stdout,
         };
         let process = self.volumes.users.spawn_growable(instance, program);
         Ok((record, process.map_err(|source| HypervisorError::Program { program: PROGRAM, source })?))

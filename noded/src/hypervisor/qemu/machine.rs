@@ -22,6 +22,9 @@ use crate::{guest_users::GuestUsers, hypervisor::HypervisorError};
 
 /// QEMU lists its machine types within a moment, and within some seconds on a node that swaps.
 const LIST_LIMIT: Duration = Duration::from_secs(30);
+/// The enlightenments that depend on no CPU vendor or clock frequency, so that they do not restrict migration.
+const HYPERV_FLAGS: &str = ",hv-relaxed=on,hv-vapic=on,hv-spinlocks=0x1fff,hv-vpindex=on,hv-runtime=on,hv-time=on,\
+                            hv-synic=on,hv-stimer=on,hv-ipi=on,hv-tlbflush=on";
 
 /// The identity of an executable, which an upgrade changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,6 +91,10 @@ impl MachineTypeCache {
         let accel = probe::accel(guest.hv.accelerator(), users);
         let Some(machine) = &guest.machine else {
             let (mut cpu, mirrors_host) = cpu(&guest.hv.cpu_type, accel);
+            if guest.hv.hyperv && accel == Accel::Kvm {
+                // Before the flags of `cpu_type`, which can turn one off.
+                cpu.insert_str(cpu.find(',').unwrap_or(cpu.len()), HYPERV_FLAGS);
+            }
             if !(cpu.contains("phys-bits") || mirrors_host && accel == Accel::Kvm) {
                 cpu.extend(address_bits(guest.be.memory_mib()).map(|bits| format!(",phys-bits={bits}")));
             }

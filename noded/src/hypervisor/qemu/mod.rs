@@ -49,16 +49,24 @@ mod record;
 mod released;
 mod replicas;
 mod resume;
+mod roots;
 mod run_state;
 mod screen;
+mod secure_boot;
 mod sending;
 mod shutdown;
 mod snapshot;
 mod stack;
 mod stats;
+mod tpm;
 mod vnc;
 mod volumes;
 
 pub(super) use self::backend::Qemu;
-pub use self::{agent::parse_agent_interfaces, quiesce::thaw_guard_main};
+pub use self::{
+    agent::parse_agent_interfaces,
+    quiesce::thaw_guard_main,
+    secure_boot::secure_boot_writes,
+    tpm::{decode_tpm_state, tpm_relay_main},
+};
 pub(crate) use self::{host_cpu::watch_host_cpu, mirror::configure_replica_timeout};

@@ -49,7 +49,7 @@ fn failed(guest: &Guest, why: impl std::fmt::Display) -> HypervisorError {
 impl MoveFill {
     /// Whether a disk's move to a volume can have one. Two Ceph clients would take the image's lock from each other.
     pub(super) fn applies(source: &DiskNode, new: &VolumeRef) -> bool {
-        source.has_device && !source.key.is_flash() && !new.kind().fences
+        source.has_device && !source.key.is_flash() && !source.device.is_tpm() && !new.kind().fences
     }
 
     /// Opens both volumes. `node` is the block node that the guest gets for the new one.

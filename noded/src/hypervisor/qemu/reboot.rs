@@ -90,6 +90,10 @@ async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), Hyp
             () = sleep(limit) => {}
         }
     }
+    if guest.spec().is_some_and(|spec| spec.hv.tpm) {
+        // A reset blocks QEMU until the TPM has answered, and the answer to a running guest waits for QEMU.
+        guest.run_state.halt(client).await?;
+    }
     ask(guest, client, command::system_reset()).await?;
     // Also resumes a guest that was paused.
     guest.run_state.resume(client).await

@@ -272,7 +272,7 @@ impl RunControl {
         let _applies_without_its_marker = self.lock().await.add(Reason::PowerOff);
     }
 
-    /// Pauses a guest that is about to be forced off.
+    /// Pauses a guest that is about to be forced off or reset.
     pub(super) async fn halt(&self, client: &Qmp) -> Result<(), HypervisorError> {
         let mut reasons = self.lock().await;
         let _applies_without_its_marker = reasons.add(Reason::PowerOff);

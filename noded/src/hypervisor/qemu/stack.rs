@@ -9,13 +9,13 @@
 //! - A mirror is bypassed before it is aborted. QEMU 7.2 and 10.0 free its `in_flight_bitmap` without waiting for the
 //!   guest's writes, which then corrupt the heap or fault.
 
-use serde_json::{Value, json};
 use tokio::sync::MutexGuard;
 
 use super::{
     block_jobs,
     graph::{self, DiskNode, Graph},
     guest::{Guest, ask},
+    roots::{self, GROUPS, JOB_ROOT, TPM_ROOT, group_of},
 };
 use crate::{
     hypervisor::HypervisorError,
@@ -25,27 +25,6 @@ use crate::{
         reply::Property,
     },
 };
-
-/// The prefix of the root of a mirror or a resync.
-pub(super) const JOB_ROOT: &str = "r-";
-/// The prefix of the root below a snapshot's filter.
-pub(super) const SNAPSHOT_BASE: &str = "snap-base";
-/// The prefix of the root above a snapshot's filter.
-pub(super) const SNAPSHOT_ROOT: &str = "snap-root";
-/// Each kind of root, with the prefix of its throttle group. Running guests of earlier releases have these names.
-const GROUPS: [(&str, &str); 3] =
-    [(JOB_ROOT, "g-"), (SNAPSHOT_BASE, "snap-lower"), (SNAPSHOT_ROOT, "snap-group")];
-
-/// Returns the throttle group of a node, if it is a root.
-fn group_of(node: &str) -> Option<String> {
-    GROUPS.iter().find_map(|(root, group)| Some(format!("{group}{}", node.strip_prefix(root)?)))
-}
-
-fn root_options(root: &str, below: &str) -> Value {
-    json!({
-        "driver": "throttle", "node-name": root, "throttle-group": group_of(root), "file": below, "discard": "unmap",
-    })
-}
 
 /// Exclusive access to the stacks of a guest's disks. Only the run state is locked while it is held.
 pub(super) struct Stack<'a> {
@@ -73,11 +52,18 @@ impl<'a> Stack<'a> {
         if !disk.has_device {
             return Ok(self.graph().await?.topmost(&disk.key.node()).to_owned());
         }
+        if disk.device.is_tpm() {
+            let (graph, node) = (self.graph().await?, disk.key.node());
+            return Ok(graph.below(TPM_ROOT).unwrap_or_else(|| graph.topmost(&node)).to_owned());
+        }
         self.ask(command::qom_get(&graph::device_path(disk), "drive")).await
     }
 
     /// Connects a disk's device, if it has one, to a node. QEMU first completes the requests in flight.
     pub(super) async fn set_top(&self, disk: &DiskNode, node: &str) -> Result<(), HypervisorError> {
+        if disk.device.is_tpm() {
+            return self.set_tpm_root(node).await;
+        }
         // QEMU aborts if a device is given the node that it has.
         if !disk.has_device || self.top(disk).await? == node {
             return Ok(());
@@ -85,10 +71,26 @@ impl<'a> Stack<'a> {
         self.ask(command::qom_set(&graph::device_path(disk), "drive", node)).await
     }
 
+    async fn set_tpm_root(&self, node: &str) -> Result<(), HypervisorError> {
+        match self.graph().await?.below(TPM_ROOT) {
+            Some(below) if below == node => Ok(()),
+            Some(_) => self.move_roots(&[(TPM_ROOT.to_owned(), node.to_owned())]).await,
+            None => {
+                let _usually_exists = self.ask(command::object_add(roots::group(TPM_ROOT))).await;
+                self.ask(command::blockdev_add(roots::options(TPM_ROOT, node))).await
+            }
+        }
+    }
+
+    /// Puts back the root of a TPM's volume, if [`Stack::start_mirror`] has removed it.
+    pub(super) async fn restore_tpm_root(&self, disk: &DiskNode) -> Result<(), HypervisorError> {
+        self.set_tpm_root(&self.top(disk).await?).await
+    }
+
     /// Puts a root on top of a disk's stack.
     pub(super) async fn push_root(&self, disk: &DiskNode, root: &str) -> Result<(), HypervisorError> {
-        self.ask(command::object_add(json!({ "qom-type": "throttle-group", "id": group_of(root) }))).await?;
-        self.ask(command::blockdev_add(root_options(root, &self.top(disk).await?))).await?;
+        self.ask(command::object_add(roots::group(root))).await?;
+        self.ask(command::blockdev_add(roots::options(root, &self.top(disk).await?))).await?;
         self.set_top(disk, root).await
     }
 
@@ -98,7 +100,7 @@ impl<'a> Stack<'a> {
         if moves.is_empty() {
             return Ok(());
         }
-        let options = Vec::from_iter(moves.iter().map(|(root, below)| root_options(root, below)));
+        let options = Vec::from_iter(moves.iter().map(|(root, below)| roots::options(root, below)));
         self.ask(command::blockdev_reopen(&options)).await
     }
 
@@ -147,8 +149,18 @@ impl<'a> Stack<'a> {
     }
 
     /// Starts a synchronous mirror, which pauses if it fails.
-    pub(super) async fn start_mirror(&self, options: &MirrorOptions) -> Result<(), HypervisorError> {
-        self.ask(command::blockdev_mirror(options)).await
+    pub(super) async fn start_mirror(
+        &self,
+        disk: &DiskNode,
+        options: &MirrorOptions,
+    ) -> Result<(), HypervisorError> {
+        if !disk.device.is_tpm() {
+            return self.ask(command::blockdev_mirror(options)).await;
+        }
+        // QEMU mirrors no node that has another above it. The TPM's writes wait until its root is back.
+        let _may_be_gone = self.ask(command::blockdev_del(TPM_ROOT)).await;
+        let started = self.ask(command::blockdev_mirror(options)).await;
+        started.and(self.restore_tpm_root(disk).await)
     }
 
     /// Takes a mirror out of the path of the guest's writes, after which it can be aborted. QEMU does not notice that

@@ -221,7 +221,7 @@ fn invalid_guests_are_refused_by_field() {
     };
     check(|it| drop(it.hv_params.insert("warp".into(), "9".into())), "unknown hypervisor parameter warp");
     check(|it| it.ports = 33, "guest.ports");
-    check(|it| it.disks = vec![it.disks[0].clone(); 18], "guest.disks is not valid");
+    check(|it| it.disks = vec![it.disks[0].clone(); 19], "guest.disks is not valid");
     check(|it| it.disks[0].serial = "a,drive=b".into(), "guest.disks.serial");
     check(|it| it.disks[0].slot = Some("port:99".into()), "guest.disks.slot");
     check(|it| it.nics[0].mac = "x".into(), "guest.nics.mac");

@@ -1,7 +1,7 @@
 //! The firmware of a guest: its flash chips, and its messages on the serial port.
 
 use muster_core::{
-    params::{DiskType, Firmware, ScsiController},
+    params::{DiskType, Firmware, HvParams, ScsiController},
     spec::GuestSpec,
 };
 use serde_json::json;
@@ -9,9 +9,13 @@ use serde_json::json;
 use super::{Line, Resources, disks, text};
 use crate::hypervisor::qemu::disk_key::DiskKey;
 
-pub(in super::super) const OVMF_CODE: &str = "/usr/share/OVMF/OVMF_CODE_4M.fd";
 const CODE_NODE: &str = "ovmf-code";
 const TEMPORARY_STORE_NODE: &str = "ovmf-vars";
+
+/// Returns the file with OVMF's code. The build for Secure Boot writes its variables in System Management Mode.
+pub(in super::super) fn code(hv: &HvParams) -> &'static str {
+    if hv.secure_boot { "/usr/share/OVMF/OVMF_CODE_4M.secboot.fd" } else { "/usr/share/OVMF/OVMF_CODE_4M.fd" }
+}
 
 /// Refuses disks that the firmware cannot see. An installer would succeed on them, and its system would not boot.
 pub(super) fn check_boot_disks(guest: &GuestSpec) -> Result<(), String> {
@@ -38,7 +42,8 @@ pub(super) fn machine_properties(guest: &GuestSpec, resources: &Resources<'_>) -
         Firmware::Uefi => {
             let store =
                 guest.firmware_store().map_or(TEMPORARY_STORE_NODE.to_owned(), |_| DiskKey::flash().node());
-            format!(",pflash0={CODE_NODE},pflash1={store}")
+            let smm = if guest.hv.secure_boot { ",smm=on" } else { "" };
+            format!(",pflash0={CODE_NODE},pflash1={store}{smm}")
         }
     }
 }
@@ -48,7 +53,13 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, resources: &Resources<'_>)
     match guest.hv.firmware {
         Firmware::Bios => {}
         Firmware::Uefi => {
-            line.read_only_node(CODE_NODE, OVMF_CODE);
+            line.read_only_node(CODE_NODE, code(&guest.hv));
+            if guest.hv.secure_boot {
+                // Keeps the guest's kernel from writing to the flash.
+                line.option("-global", "driver=cfi.pflash01,property=secure,value=on");
+                // Not every build with SMM can resume from RAM, and one that cannot refuses to boot.
+                line.option("-global", "ICH9-LPC.disable_s3=1");
+            }
             if guest.firmware_store().is_none() {
                 let file = json!({ "driver": "file", "filename": text(&resources.files.efivars) });
                 line.json(

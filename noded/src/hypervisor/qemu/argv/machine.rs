@@ -29,12 +29,16 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         kvm_flag: _,
         machine_version: _,
         cpu_type: _,
+        hyperv: _,
         // It decides whether `resources` has a socket for the agent.
         use_guest_agent: _,
         // Resolved into `guest.vm_generation_id`.
         vmgenid: _,
         // firmware.rs
         firmware: _,
+        secure_boot: _,
+        // tpm.rs
+        tpm: _,
         // media.rs
         cdrom_image_path: _,
         cdrom2_image_path: _,

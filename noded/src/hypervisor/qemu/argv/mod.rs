@@ -20,6 +20,7 @@ mod pci;
 pub(super) mod screen;
 #[cfg(test)]
 mod tests;
+pub(super) mod tpm;
 
 use std::{
     os::fd::RawFd,
@@ -46,6 +47,7 @@ pub(super) struct Resources<'a> {
     /// The paths under which QEMU can open the images of the two CD-ROM drives.
     pub(super) cdroms: [Option<PathBuf>; 2],
     pub(super) vnc: Option<VncPort>,
+    pub(super) tpm: Option<tpm::TpmSockets>,
 }
 
 /// The file descriptors of the sockets on which QEMU listens.
@@ -73,6 +75,8 @@ pub(super) enum StartMode {
 pub(super) fn check(guest: &GuestSpec, of_os: Option<&Boot>) -> Result<(), String> {
     if boot::kernel(&guest.hv, of_os).is_none() {
         firmware::check_boot_disks(guest)?;
+    } else if guest.hv.secure_boot {
+        return Err(format!("secure_boot cannot verify the kernel that OS {} loads from the node", guest.os));
     }
     Ok(())
 }
@@ -98,6 +102,7 @@ pub(super) fn arguments(
     }
     ganeti::add(&mut line, guest);
     firmware::add(&mut line, guest, resources);
+    tpm::add(&mut line, guest, resources.tpm);
     screen::add(&mut line, &guest.hv, resources.vnc);
     media::add(&mut line, guest, resources);
     if boot::is_strict(guest) {

@@ -166,8 +166,8 @@ pub(super) fn on_root_bus(mut device: Value, slot: u32) -> Value {
 pub(super) fn at(mut device: Value, slot: Slot, hv: &HvParams) -> Value {
     match (slot, hv.machine_version.chipset()) {
         (Slot::Bus(number), Chipset::Q35 | Chipset::Pc) => on_root_bus(device, number.into()),
-        // The flash chip is a part of the machine, and has no PCI address.
-        (Slot::Firmware, Chipset::Q35 | Chipset::Pc) => device,
+        // These have no PCI address.
+        (Slot::Firmware | Slot::Tpm, Chipset::Q35 | Chipset::Pc) => device,
         (Slot::Port(number), Chipset::Pc) => {
             on_root_bus(device, hv.kvm_pci_reservations.0 + u32::from(number))
         }

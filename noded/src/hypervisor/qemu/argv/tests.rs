@@ -51,6 +51,7 @@ fn lines(guest: &GuestSpec, mode: StartMode) -> String {
         nic.params.mode.has_tap().then(|| TapFds { queues: fds(6), vhost })
     };
     let resources = Resources {
+        tpm: Some(super::tpm::TpmSockets { control: 40, monitor: 41 }),
         files: &GuestFiles::of(Path::new("/state,"), Path::new("/run"), guest.uuid),
         sockets: Sockets {
             control: 3,
@@ -330,8 +331,9 @@ fn no_two_devices_share_an_address() {
 #[test]
 fn every_switch_and_choice_changes_the_command_line() {
     // They are resolved into `Machine` and `vm_generation_id` before.
-    let is_tested = |name: &str| !["accel", "kvm_flag", "vmgenid"].contains(&name);
-    let base = bridged("disk_type=scsi-hd cdrom2_image_path=/2 cdrom_disk_type=ide vga=std");
+    let is_tested = |name: &str| !["accel", "kvm_flag", "hyperv", "vmgenid"].contains(&name);
+    let mut base = bridged("disk_type=scsi-hd cdrom2_image_path=/2 cdrom_disk_type=ide vga=std");
+    base.disks.push(DiskSpec { slot: Some(Slot::Tpm), ..base.disks[0].clone() });
     for (def, current) in base.hv.entries().filter(|(def, _)| is_tested(def.name)) {
         let values = match def.kind {
             ValueKind::Bool => &["True", "False"],
@@ -345,6 +347,7 @@ fn every_switch_and_choice_changes_the_command_line() {
         {
             let mut changed = base.clone();
             HvParams::set(&mut changed.hv, def.name, value);
+            changed.hv.complete();
             let differs = lines(&changed, StartMode::Running) != lines(&base, StartMode::Running);
             assert_eq!(differs, def.support == Support::Honoured(Applies::AtStart), "{}={value}", def.name);
         }

@@ -21,7 +21,7 @@ use crate::{
     storage::MIB,
 };
 
-async fn node(devices: &Devices<'_>, volume: Uuid) -> Result<DiskNode, HypervisorError> {
+pub(super) async fn node(devices: &Devices<'_>, volume: Uuid) -> Result<DiskNode, HypervisorError> {
     let open = graph::disks(devices.guest, devices.client).await?;
     Ok(open.into_iter().find(|node| node.is(volume)).ok_or(HotplugError::NotOpen(volume))?)
 }

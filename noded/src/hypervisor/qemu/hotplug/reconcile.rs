@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::{
-    Devices, growth, nics,
+    Devices, disks, growth, nics,
     release::DELETED,
     requests::{self, Request},
 };
@@ -20,6 +20,7 @@ use crate::{
             argv::{self, layout},
             disk_limits, graph,
             guest::Guest,
+            stack::Stack,
         },
     },
     qmp::{Event, Qmp, command},
@@ -82,6 +83,10 @@ pub(super) async fn reconcile(devices: &Devices<'_>) -> Result<(), HypervisorErr
     growth::recover(devices).await?;
     forget_missing(devices).await?;
     let (files, spec) = (&devices.guest.files, devices.spec()?);
+    if let Some(store) = spec.tpm_store() {
+        let stack = Stack::lock(devices.guest, devices.client).await;
+        stack.restore_tpm_root(&disks::node(devices, store.volume.name).await?).await?;
+    }
     let is_released = |(id, _): &(_, Request)| spec.nics.iter().all(|nic| nic.id != *id);
     for (id, request) in requests::read(files)?.into_iter().filter(is_released) {
         if let Request::Replace { index, nic } = request

@@ -167,5 +167,5 @@ async fn drain(client: &Qmp, devices: &[BlockDevice]) -> Result<(), QmpError> {
     };
     // QMP's only such command is `stop`, after which a daemon that dies would leave the guest paused without a cause.
     // `aio_flush` drains every disk, whichever node it is given.
-    client.run(command::qemu_io(&medium.node_name, "aio_flush")).await
+    client.run(command::qemu_io(&medium.node_name, "aio_flush")).await.map(drop)
 }

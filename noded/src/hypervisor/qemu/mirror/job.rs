@@ -19,7 +19,8 @@ use crate::{
             block_jobs::{self, Limit},
             graph::{self, DiskNode},
             guest::{Guest, ask},
-            stack::{JOB_ROOT, Stack},
+            roots::JOB_ROOT,
+            stack::Stack,
         },
     },
     qmp::{
@@ -207,7 +208,7 @@ pub(super) async fn begin(
         granularity: Some(granularity(bytes)),
         speed: u64::from(full.unwrap_or(0)) << 20,
     };
-    stack.start_mirror(&options).await
+    stack.start_mirror(disk, &options).await
 }
 
 /// Reads a sector of the copy through the mirror's connection. QEMU's main loop waits until the server answers or is [`cut`] off.

@@ -149,7 +149,8 @@ impl Mirroring {
     ) -> Result<(), HypervisorError> {
         let (&MirrorLink { disk, copy, .. }, instance) = (link, guest.instance);
         // The replica of a variable store is written back, so it may lose what it has acknowledged.
-        let is_store = is_firmware_store(guest, node);
+        // A TPM's write may reach its volume after the guest was paused and the last mirror ended.
+        let is_store = is_firmware_store(guest, node) || node.device.is_tpm();
         let offer = link.offer.filter(|_| !is_store);
         // The disks share the limit.
         let bandwidth = target.bandwidth.div_ceil(u32::try_from(target.links.len()).unwrap_or(1));

@@ -11,7 +11,8 @@ use crate::{
         qemu::{
             graph::{self, DiskNode},
             guest::{Guest, ask},
-            stack::{SNAPSHOT_BASE as BASE, SNAPSHOT_ROOT as ROOT, Stack},
+            roots::{SNAPSHOT_BASE as BASE, SNAPSHOT_ROOT as ROOT},
+            stack::Stack,
         },
     },
     qmp::{Qmp, command, objects, reply::BlockNode},
