@@ -12045,7 +12045,7 @@ pub struct Hotplug {
     pub instance_uuid: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    #[prost(oneof = "hotplug::Change", tags = "3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "hotplug::Change", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub change: ::core::option::Option<hotplug::Change>,
 }
 /// Nested message and enum types in `Hotplug`.
@@ -12069,6 +12069,14 @@ pub mod hotplug {
         /// The others exist since protocol 4.
         #[prost(message, tag = "8")]
         DiskLimits(super::DiskLimits),
+        /// The amounts to which the guest grows.
+        #[prost(uint32, tag = "9")]
+        Vcpus(u32),
+        #[prost(uint64, tag = "10")]
+        MemoryMib(u64),
+        /// The memory that its balloon leaves it.
+        #[prost(uint64, tag = "11")]
+        BalloonMib(u64),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12187,6 +12195,9 @@ pub struct GuestLayout {
     /// The root ports that have an I/O window.
     #[prost(uint32, repeated, tag = "2")]
     pub io_ports: ::prost::alloc::vec::Vec<u32>,
+    /// The memory modules that were added, by slot. Since protocol 4.
+    #[prost(uint64, repeated, tag = "3")]
+    pub dimms_mib: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GuestPlacement {

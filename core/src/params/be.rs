@@ -14,12 +14,15 @@ params! {
     complete: |be| be.minmem = Some(be.minmem.map_or(be.maxmem, |minmem| minmem.min(be.maxmem)));
 
     /// Memory of the guest.
-    maxmem: Memory = "128", AtStart, for_teams;
-    /// Least memory that the guest needs; it defaults to `maxmem` and never exceeds it. Only recorded: guests have no
-    /// balloon device.
+    maxmem: Memory = "128", Live, for_teams;
+    /// Least memory that `--runtime-memory` may leave the guest; it defaults to `maxmem` and never exceeds it.
     minmem: Option<Memory> = "", Immediately, for_teams;
     /// Number of vCPUs.
-    vcpus: Count<1, VCPUS_MAX> = "1", AtStart, for_teams;
+    vcpus: Count<1, VCPUS_MAX> = "1", Live, for_teams;
+    /// Size to which `maxmem` can grow while the guest runs. Ganeti does not have this parameter.
+    memory_ceiling: Option<Memory> = "", AtStart, for_teams;
+    /// Number to which `vcpus` can grow while the guest runs. Ganeti does not have this parameter.
+    vcpus_ceiling: Option<Count<1, 255>> = "", AtStart, for_teams;
     /// Turns each migration into a failover.
     always_failover: bool = "False", AtMigration;
     /// Keeps memory free for the instance in case its node fails (N+1), and lets `gnt-cluster balance` move it.
@@ -43,6 +46,16 @@ params! {
 impl BeParams {
     pub fn memory_mib(&self) -> u64 {
         self.maxmem.0
+    }
+
+    /// Returns the most memory that the guest can have without a restart.
+    pub fn memory_mib_max(&self) -> u64 {
+        self.memory_ceiling.map_or(0, |it| it.0).max(self.maxmem.0)
+    }
+
+    /// Returns the most vCPUs that the guest can have without a restart.
+    pub fn vcpus_max(&self) -> u32 {
+        self.vcpus_ceiling.map_or(0, |it| it.0).max(self.vcpus.0)
     }
 
     pub fn minmem_mib(&self) -> u64 {

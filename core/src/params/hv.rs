@@ -35,6 +35,9 @@ params! {
     cpu_cores: Count<0, VCPUS_MAX> = "0", AtStart, for_teams;
     /// Threads per core; 0 lets QEMU derive it.
     cpu_threads: Count<0, VCPUS_MAX> = "0", AtStart, for_teams;
+    /// Gives the guest a balloon for `--runtime-memory`, through which it also returns free pages to the node. Ganeti
+    /// does not have this parameter: its guests always have a balloon.
+    balloon: bool = "False", AtStart, for_teams;
     /// Firmware: SeaBIOS, or OVMF. Ganeti does not have this parameter.
     firmware: Firmware = "bios", AtStart, for_teams;
     /// Boots only signed loaders, with Microsoft's keys enrolled. It implies `firmware=uefi`, and needs a `q35` machine.
@@ -189,6 +192,10 @@ impl HvParams {
         let is_unbootable = second == CdromType::Paravirtual && self.boot_order == BootOrder::Cdrom;
         let first = if is_unbootable { CdromType::Ide } else { second };
         [self.cdrom_image_path.as_ref().map(|_| first), self.cdrom2_image_path.as_ref().map(|_| second)]
+    }
+
+    pub fn has_balloon(&self) -> bool {
+        self.balloon || self.machine_layout.is_ganeti()
     }
 
     /// Returns the display adapter.

@@ -103,7 +103,7 @@ impl GuestSpec {
     }
 
     fn check_topology(&self) -> Result<(), ParamError> {
-        let (hv, vcpus) = (&self.hv, self.be.vcpus.0);
+        let (hv, vcpus) = (&self.hv, self.be.vcpus_max());
         let parts = [hv.cpu_sockets.0, hv.cpu_cores.0, hv.cpu_threads.0];
         let product: u32 = parts.iter().filter(|count| **count > 0).product();
         let fits = if parts.contains(&0) { vcpus.is_multiple_of(product) } else { vcpus == product };
@@ -111,9 +111,10 @@ impl GuestSpec {
             return Ok(());
         }
         let [sockets, cores, threads] = parts;
+        let total = if vcpus == self.be.vcpus.0 { "vcpus" } else { "vcpus_ceiling" };
         Err(ParamError(format!(
             "invalid hypervisor parameters cpu_sockets={sockets}, cpu_cores={cores}, cpu_threads={threads}: expected \
-             counts that multiply to vcpus={vcpus}, where 0 is derived from the others"
+             counts that multiply to {total}={vcpus}, where 0 is derived from the others"
         )))
     }
 

@@ -18,6 +18,9 @@ pub struct Layout {
     /// The tap device of each NIC that has one. The names belong to the node, and are not sent.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub taps: BTreeMap<Uuid, String>,
+    /// The sizes of the memory modules that were added, in MiB and by slot. `maxmem` includes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dimms: Vec<u64>,
 }
 
 /// The numbers of one disk or NIC.

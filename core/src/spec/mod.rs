@@ -31,6 +31,8 @@ use crate::{
 
 /// Root ports that a guest has beyond those in use, for devices that are plugged in while it runs.
 pub const SPARE_PORTS: u8 = 4;
+/// The times that memory can be added to a running guest. QEMU reserves 1 GiB of address space for each.
+pub const DIMM_SLOTS: usize = 16;
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
@@ -204,6 +206,16 @@ impl GuestSpec {
     #[must_use]
     pub fn public(&self) -> GuestSpec {
         GuestSpec { cloud_init: self.cloud_init.as_ref().map(|seed| CloudInit::new(seed.id)), ..self.clone() }
+    }
+
+    /// Returns the sizes of the memory modules that were added since the start.
+    pub fn dimms(&self) -> &[u64] {
+        self.layout.as_ref().map_or(&[], |layout| &layout.dimms)
+    }
+
+    /// Returns the memory with which it was started.
+    pub fn boot_memory_mib(&self) -> u64 {
+        self.dimms().iter().fold(self.be.memory_mib(), |rest, mib| rest.saturating_sub(*mib))
     }
 
     /// Iterates over the addresses of all devices.

@@ -70,6 +70,7 @@ pub(super) fn instance_infos(
         let age = term.handle.nodes.state(&instance.primary).map(|(_, age)| age);
         let guest = guest.and_then(|guest| Some((guest, decode_spec(&guest.spec)?)));
         info.running = guest.map(|(guest, spec)| v1::RunningGuest {
+            memory_mib: if spec.hv.has_balloon() { guest.memory_mib } else { spec.be.memory_mib() },
             io_error: reports::io_error(guest),
             stats: reports::stats(guest, age.unwrap_or_default()),
             disk_io: reports::disk_io(guest),

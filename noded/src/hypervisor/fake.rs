@@ -281,7 +281,12 @@ impl Hypervisor for Fake {
         if let Some(device) = device_to_release(&spec, action).filter(|_| kept.keeps_devices) {
             return Err(HotplugError::NotReleased { device }.into());
         }
+        let had_mib = spec.be.memory_mib();
         change.apply(&mut spec);
+        (kept.memory_mib, kept.vcpus) = (kept.memory_mib + spec.be.memory_mib() - had_mib, spec.be.vcpus.0);
+        if let HotplugChange::Adjust { adjustment: muster_core::calls::Adjustment::Balloon(mib) } = change {
+            kept.memory_mib = *mib;
+        }
         kept.disks =
             spec.disks.iter().filter(|disk| disk.slot.is_some()).map(|disk| disk.volume.name).collect();
         kept.spec = Some(spec);

@@ -56,6 +56,15 @@ pub enum HotplugError {
     NotReleased { device: String },
     #[error("{0}")]
     SshPort(String),
+    #[error("{0}")]
+    NeedsRestart(String),
+    #[error("the {what} plugged in, but the guest {how}")]
+    NotUsed { what: &'static str, how: String },
+    #[error(
+        "the guest stopped at {reached}M instead of {wanted}M, so its balloon was set back to {before}M; check that it has \
+         loaded its virtio balloon driver and has that much memory free"
+    )]
+    NotBallooned { reached: u64, wanted: u64, before: u64 },
     #[error("the node does not know the tap device of {device}")]
     UnknownTap { device: String },
     #[error("volume {volume} has {bytes} bytes, so the guest cannot be told that it has {size_mib} MiB")]
@@ -106,7 +115,10 @@ impl<'a> Action<'a> {
         let open = |volume: Uuid| guest.disks.iter().find(|disk| disk.volume.name == volume);
         let plugged = |id: Uuid| guest.nics.iter().find(|nic| nic.id == id);
         match change {
-            HotplugChange::Adjust { adjustment } => Ok(Action::Adjust(adjustment)),
+            HotplugChange::Adjust { adjustment } => adjustment
+                .check(guest)
+                .map(|()| Action::Adjust(adjustment))
+                .map_err(HotplugError::NeedsRestart),
             HotplugChange::PlugDisk { disk } => {
                 match open(disk.volume.name).ok_or(HotplugError::NotOpen(disk.volume.name))?.slot {
                     Some(_) => Ok(Action::Record),

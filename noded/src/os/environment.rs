@@ -312,7 +312,7 @@ mod tests {
         let check = |prefixes| shown(&guest, &[], Purpose::Create, prefixes);
         assert_eq!(
             check(&["OSP_", "INSTANCE_BE_vcpus", "INSTANCE_HV_serial_console"]),
-            "OSP_ROOT_FS=xfs INSTANCE_BE_vcpus=2 INSTANCE_HV_serial_console=True"
+            "OSP_ROOT_FS=xfs INSTANCE_BE_vcpus=2 INSTANCE_BE_vcpus_ceiling= INSTANCE_HV_serial_console=True"
         );
         let all = check(&["INSTANCE_"]);
         for (kind, names) in [("HV", GANETI_HV), ("BE", GANETI_BE)] {

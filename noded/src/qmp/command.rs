@@ -11,8 +11,8 @@ use super::{
     QmpError,
     reply::{
         Accelerators, Balloon, BlockDevice, BlockExport, BlockGraph, BlockNode, BlockStats, Capability,
-        Chardev, Cpu, CpuExpansion, Kvm, MachineUuid, MigrationInfo, MigrationParameters, Property,
-        VersionInfo, VncServer,
+        Chardev, Cpu, CpuExpansion, CpuPlace, Kvm, MachineUuid, MigrationInfo, MigrationParameters,
+        OspmStatus, Property, VersionInfo, VncServer,
     },
 };
 
@@ -92,6 +92,19 @@ pub(crate) fn query_version() -> Command<VersionInfo> {
 
 pub(crate) fn query_cpus() -> Command<Vec<Cpu>> {
     Command::query("query-cpus-fast", Value::Null)
+}
+
+pub(crate) fn query_hotpluggable_cpus() -> Command<Vec<CpuPlace>> {
+    Command::query("query-hotpluggable-cpus", Value::Null)
+}
+
+pub(crate) fn query_acpi_ospm_status() -> Command<Vec<OspmStatus>> {
+    Command::query("query-acpi-ospm-status", Value::Null)
+}
+
+/// Asks the guest to keep so many bytes.
+pub(crate) fn balloon(bytes: u64) -> Command {
+    Command::action("balloon", json!({ "value": bytes }))
 }
 
 /// Lists all CPU features, and whether a model has each.

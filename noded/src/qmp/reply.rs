@@ -74,6 +74,34 @@ pub(crate) struct Cpu {
     pub(crate) thread_id: u32,
 }
 
+/// A place for a vCPU.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct CpuPlace {
+    #[serde(rename = "type")]
+    pub(crate) driver: String,
+    /// Its socket, core and thread, as `device_add` takes them.
+    pub(crate) props: serde_json::Map<String, serde_json::Value>,
+    /// `None` if it is empty.
+    pub(crate) qom_path: Option<String>,
+}
+
+/// A guest's last answer, through ACPI's `_OST`, to an event of a vCPU or a memory module.
+#[derive(Debug, Deserialize)]
+pub(crate) struct OspmStatus {
+    pub(crate) device: Option<String>,
+    /// The event; 0 before the first answer.
+    pub(crate) source: u32,
+    pub(crate) status: u32,
+}
+
+impl OspmStatus {
+    /// Whether the status is neither "success" nor "insertion in progress".
+    pub(crate) fn is_failure(&self) -> bool {
+        !matches!(self.status, 0 | 0x80)
+    }
+}
+
 /// A CPU model in QEMU's list.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]

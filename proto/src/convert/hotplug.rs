@@ -17,6 +17,9 @@ impl Field for HotplugChange {
                 disk: fields::uuid("disk_limits.disk_uuid", &disk_uuid)?,
                 params: fields::params("disk_limits.params", DiskParams::from_map(&params))?,
             }),
+            Change::Vcpus(count) => adjust(Adjustment::Vcpus(count)),
+            Change::MemoryMib(mib) => adjust(Adjustment::Memory(mib)),
+            Change::BalloonMib(mib) => adjust(Adjustment::Balloon(mib)),
             Change::PlugDisk(disk) => HotplugChange::PlugDisk { disk: Box::new(disk.try_into()?) },
             Change::UnplugDisk(volume) => {
                 HotplugChange::UnplugDisk { volume: fields::uuid("unplug_disk", &volume)? }
@@ -44,6 +47,9 @@ impl Field for HotplugChange {
             }),
             HotplugChange::UnplugNic { nic } => Change::UnplugNic(nic.to_string()),
             HotplugChange::Adjust { adjustment } => match adjustment {
+                Adjustment::Vcpus(count) => Change::Vcpus(count),
+                Adjustment::Memory(mib) => Change::MemoryMib(mib),
+                Adjustment::Balloon(mib) => Change::BalloonMib(mib),
                 Adjustment::DiskLimits { disk, params } => Change::DiskLimits(v1::DiskLimits {
                     disk_uuid: disk.to_string(),
                     params: params.to_map(),

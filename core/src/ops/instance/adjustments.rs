@@ -28,6 +28,7 @@ impl Adjustments {
         let mut all = Adjustments::default();
         if before.up && op.hotplug != Hotplug::Never {
             all.limit_disks(op, cluster, before, after);
+            all.resize(op, cluster, before, after);
         }
         match lookup::node_online(cluster, &before.primary) {
             Err(why) if op.hotplug == Hotplug::Required && !all.steps.is_empty() => return Err(why),
@@ -49,9 +50,27 @@ impl Adjustments {
         }
     }
 
-    /// Returns a guest's specification after all of them have succeeded.
+    fn resize(&mut self, op: &InstanceModify, cluster: &Cluster, before: &Instance, after: &Instance) {
+        let (old, new) = (cluster.be_of(before), cluster.be_of(after));
+        let vcpus = (old.vcpus_ceiling.is_some(), Adjustment::Vcpus(new.vcpus.0));
+        let memory = (old.memory_ceiling.is_some(), Adjustment::Memory(new.maxmem.0));
+        for (name, (has_ceiling, adjustment)) in [("vcpus", vcpus), ("maxmem", memory)] {
+            // Without a ceiling the change is pending even with `--hotplug`, as in earlier releases.
+            if !has_ceiling || op.be.get(name).is_none() {
+                continue;
+            }
+            // Only the node knows what the guest runs with, which may be less than the configuration had.
+            self.steps.push((adjustment, op.hotplug == Hotplug::Required));
+        }
+    }
+
+    /// Returns a guest's specification after those that it seems to allow have succeeded.
     pub(super) fn applied_to(&self, mut guest: GuestSpec) -> GuestSpec {
-        self.steps.iter().for_each(|(adjustment, _)| adjustment.apply(&mut guest));
+        for (adjustment, _) in &self.steps {
+            if adjustment.check(&guest).is_ok() {
+                adjustment.apply(&mut guest);
+            }
+        }
         guest
     }
 

@@ -1,5 +1,5 @@
 //! OP_INSTANCE_MODIFY: changes an instance's parameters, disks, NICs, OS, disk template or offline state. A running guest
-//! gets disks and NICs at once, and most other changes at its next start.
+//! gets disks, NICs and resources at once, and most other changes at its next start.
 
 use serde::{Deserialize, Serialize};
 
@@ -469,6 +469,11 @@ impl Operation for InstanceModify {
         let address =
             InstanceModify { be: examples::params("vcpus=4"), ..nics("mail1", &["0:ip=198.51.100.77"]) };
         let noted = InstanceModify { notes: Notes::parse("Shop\nAsk Ann").ok(), ..new("web1") };
+        let growable = examples::with_instance(examples::cluster(), "web1", |web| {
+            web.params.be = examples::overrides("memory=256,memory_ceiling=2G,vcpus_ceiling=8");
+            web.params.hv = examples::overrides("balloon");
+        });
+        let grown = InstanceModify { be: examples::params("maxmem=1024,vcpus=4"), ..new("web1") };
         let all = [
             (examples::cluster(), InstanceModify { be: examples::params("maxmem=1024"), ..new("web1") }),
             (examples::cluster(), address),
@@ -486,7 +491,7 @@ impl Operation for InstanceModify {
         ];
         all.into_iter()
             .chain(disk_examples())
-            .chain([(examples::cluster(), noted)])
+            .chain([(examples::cluster(), noted), (growable, grown)])
             .map(|(cluster, op)| (cluster, examples::context(), op))
             .collect()
     }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use muster_core::{calls::HotplugChange, spec::DiskSpec};
-use muster_host::{FileError, remove_file_durably};
+use muster_host::{FileError, lock, remove_file_durably};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
@@ -233,7 +233,7 @@ impl Hypervisor for Qemu {
             GuestReport {
                 instance,
                 state,
-                memory_mib,
+                memory_mib: lock(&guest.sample.balloon_mib).map_or(memory_mib, |mib| mib.min(memory_mib)),
                 vcpus,
                 generation,
                 spec,

@@ -59,6 +59,8 @@ pub(crate) struct Sample {
     pub(super) nics: Mutex<Vec<NicStats>>,
     /// The IDs of its vCPU threads, once QEMU has named them.
     pub(super) vcpu_threads: Mutex<Vec<u32>>,
+    /// The memory that its balloon leaves it, if it has one.
+    pub(super) balloon_mib: Mutex<Option<u64>>,
 }
 
 /// A monitored QEMU guest.

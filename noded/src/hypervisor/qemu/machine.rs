@@ -96,7 +96,7 @@ impl MachineTypeCache {
                 cpu.insert_str(cpu.find(',').unwrap_or(cpu.len()), HYPERV_FLAGS);
             }
             if !(cpu.contains("phys-bits") || mirrors_host && accel == Accel::Kvm) {
-                cpu.extend(address_bits(guest.be.memory_mib()).map(|bits| format!(",phys-bits={bits}")));
+                cpu.extend(address_bits(guest.be.memory_mib_max()).map(|bits| format!(",phys-bits={bits}")));
             }
             return Ok(Machine { accel, machine_type, cpu, host_cpu: mirrors_host.then(cpu_model) });
         };

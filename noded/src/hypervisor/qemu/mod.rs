@@ -14,6 +14,7 @@ mod abandoned;
 mod agent;
 mod argv;
 mod backend;
+mod balloon;
 mod block_jobs;
 mod cpu_features;
 mod disk_io;

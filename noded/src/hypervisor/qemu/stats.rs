@@ -60,7 +60,7 @@ pub(super) async fn watch(guest: Arc<Guest>) {
     }
 }
 
-/// Asks QEMU for its vCPU threads, which do not change while it runs.
+/// Asks QEMU for its vCPU threads. Hotplug adds later ones.
 async fn find_vcpu_threads(guest: &Guest) {
     let mut silence_pause = block::SILENCE_PAUSE;
     while let Some(client) = guest.qmp().await {

@@ -34,6 +34,13 @@ const EXCHANGE_KIB_MAX: u64 = 512;
 /// A byte that is invalid in JSON. It resets the agent's parser, and precedes the answer to `guest-sync-delimited`.
 const DELIMITER: u8 = 0xff;
 
+/// The parts of a machine that a guest can bring online.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Units {
+    Vcpus,
+    Memory,
+}
+
 /// The client of one guest's agent.
 pub(crate) struct AgentClient {
     socket: PathBuf,
@@ -70,6 +77,34 @@ impl AgentClient {
             Err(AgentError::Timeout | AgentError::Closed) if is_sent => Ok(()),
             answered => answered,
         }
+    }
+
+    /// Brings all vCPUs or memory blocks online, and returns how many stay offline.
+    pub(crate) async fn bring_online(&self, units: Units, limit: Duration) -> Result<usize, AgentError> {
+        let (noun, list, key) = match units {
+            Units::Vcpus => ("vcpus", "vcpus", "logical-id"),
+            Units::Memory => ("memory-blocks", "mem-blks", "phys-index"),
+        };
+        let offline = async |connection: &mut Connection| {
+            connection.send(&json!({ "execute": format!("guest-get-{noun}") })).await?;
+            let all = reply::parse::<Vec<Value>>(&connection.line().await?)?.into_iter();
+            Ok(Vec::from_iter(
+                all.filter(|it| it["online"] == false).map(|it| json!({ key: it[key], "online": true })),
+            ))
+        };
+        self.exchange(limit, async |connection| {
+            let wanted = match offline(connection).await {
+                // Windows has no such command for memory, and needs none.
+                Err(AgentError::Refused) => return Ok(0),
+                found => found?,
+            };
+            connection
+                .send(&json!({ "execute": format!("guest-set-{noun}"), "arguments": { list: wanted } }))
+                .await?;
+            let _judged_by_its_effect = connection.line().await?;
+            Ok(offline(connection).await?.len())
+        })
+        .await
     }
 
     pub(crate) async fn is_frozen(&self, limit: Duration) -> Result<bool, AgentError> {

@@ -10,7 +10,7 @@ use muster_core::{
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{Line, disks, media, pci};
+use super::{Line, disks, media, memory, pci};
 
 /// The slots of the devices after the display adapter.
 pub(super) struct Slots {
@@ -42,7 +42,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec) {
     line.flag("-usb");
     line.option("-parallel", "null");
     line.json("-device", &json!({ "driver": "floppy", "unit": 0 }));
-    line.json("-device", &pci::on_root_bus(json!({ "driver": "virtio-balloon-pci" }), Slots::of(hv).balloon));
+    line.json("-device", &pci::on_root_bus(memory::balloon(hv), Slots::of(hv).balloon));
     let is_taken = media::ide_disks(guest) > media::IDE_POSITION_FIRST
         || hv.cdrom_types().contains(&Some(CdromType::Ide));
     // QEMU omits its empty drive if there is a SCSI disk.

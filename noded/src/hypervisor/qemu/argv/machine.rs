@@ -9,17 +9,15 @@ use muster_core::{
 use serde_json::json;
 
 use super::{
-    Line, Resources, Sockets, firmware,
+    Line, Resources, Sockets, firmware, memory,
     pci::{self, Onboard},
     text,
 };
 
+#[expect(clippy::too_many_lines, reason = "one line for each parameter")]
 pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resources: &Resources<'_>) {
     // No `..`: a new row of the table must be used here, or listed with the place that uses it.
     let HvParams {
-        cpu_sockets,
-        cpu_cores,
-        cpu_threads,
         serial_console,
         use_localtime,
         reboot_behavior,
@@ -39,6 +37,12 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         secure_boot: _,
         // tpm.rs
         tpm: _,
+        // `topology`
+        cpu_sockets: _,
+        cpu_cores: _,
+        cpu_threads: _,
+        // memory.rs
+        balloon: _,
         // media.rs
         cdrom_image_path: _,
         cdrom2_image_path: _,
@@ -82,8 +86,8 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
     }
     type_and_accelerator(line, guest, machine, resources);
     line.option("-cpu", &machine.cpu);
-    line.option("-m", format!("size={}M", guest.be.memory_mib()));
-    line.option("-smp", topology([guest.be.vcpus.0, cpu_sockets.0, cpu_cores.0, cpu_threads.0]));
+    memory::add(line, guest);
+    line.option("-smp", topology(guest));
     line.flag("-nodefaults");
     line.flag("-no-user-config");
     line.option("-display", "none");
@@ -107,7 +111,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
 fn type_and_accelerator(line: &mut Line, guest: &GuestSpec, machine: &Machine, resources: &Resources<'_>) {
     let (machine_type, firmware) =
         (escaped(&machine.machine_type), firmware::machine_properties(guest, resources));
-    if machine.accel == Accel::Tcg && guest.be.vcpus.0 > 1 {
+    if machine.accel == Accel::Tcg && guest.be.vcpus_max() > 1 {
         // With a thread for each vCPU, QEMU 7.2 and 10.0 can misdirect the MMIO of one while another remaps a PCI device, as
         // at every boot. The guest then hangs on a lost end of interrupt, or QEMU aborts. `-accel` excludes `accel=`.
         line.option("-machine", format!("{machine_type}{firmware}"));
@@ -126,9 +130,13 @@ pub(in super::super) fn reboot_action(behavior: RebootBehavior) -> &'static str 
 }
 
 /// Formats the value of `-smp`. QEMU derives the counts that are 0.
-fn topology(counts: [u32; 4]) -> String {
-    let given =
-        ["cpus", "sockets", "cores", "threads"].into_iter().zip(counts).filter(|(_, count)| *count > 0);
+fn topology(GuestSpec { be, hv, .. }: &GuestSpec) -> String {
+    let ceiling = be.vcpus_ceiling.map_or(0, |_| be.vcpus_max());
+    let counts = [be.vcpus.0, ceiling, hv.cpu_sockets.0, hv.cpu_cores.0, hv.cpu_threads.0];
+    let given = ["cpus", "maxcpus", "sockets", "cores", "threads"]
+        .into_iter()
+        .zip(counts)
+        .filter(|(_, count)| *count > 0);
     given.map(|(name, count)| format!("{name}={count}")).collect::<Vec<_>>().join(",")
 }
 

@@ -15,6 +15,7 @@ mod ganeti;
 pub(super) mod layout;
 pub(super) mod machine;
 pub(super) mod media;
+pub(super) mod memory;
 pub(super) mod nics;
 mod pci;
 pub(super) mod screen;
@@ -105,6 +106,7 @@ pub(super) fn arguments(
     tpm::add(&mut line, guest, resources.tpm);
     screen::add(&mut line, &guest.hv, resources.vnc);
     media::add(&mut line, guest, resources);
+    memory::add_balloon(&mut line, &guest.hv);
     if boot::is_strict(guest) {
         line.option("-boot", "strict=on");
     }

@@ -9,7 +9,7 @@
 //! | 11 | SCSI controller | the same |
 //! | 12, 13 | display adapter, agent's serial controller | |
 //! | 16 to 19 | root ports 4 to 31, eight functions each | |
-//! | 20 to 22 | root ports of the [`MediaSlot`]s | |
+//! | 20 to 23 | root ports of the [`MediaSlot`]s | |
 //! | from `kvm_pci_reservations` (12 or more) | | [`Slot::Port`] devices |
 //!
 //! Linux enumerates the root bus first, and then the buses behind it in the order of their bridges. Media are behind the
@@ -46,13 +46,14 @@ pub(super) enum Onboard {
     Scsi,
 }
 
-/// The address of a read-only virtio device, in the order of enumeration.
+/// The address of a medium or another optional device, in the order of enumeration.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum MediaSlot {
     /// The first CD-ROM drive, or the SCSI controller of both.
     Cdrom,
     Cdrom2,
     Seed,
+    Balloon,
 }
 
 /// Describes the root ports for a guest's disks and NICs.
@@ -140,6 +141,7 @@ pub(super) fn add_medium(line: &mut Line, mut device: Value, slot: MediaSlot, hv
         MediaSlot::Cdrom => 0,
         MediaSlot::Cdrom2 => 1,
         MediaSlot::Seed => 2,
+        MediaSlot::Balloon => 3,
     };
     match hv.machine_version.chipset() {
         Chipset::Q35 => {

@@ -11,6 +11,7 @@ mod nics;
 mod reconcile;
 mod release;
 mod requests;
+mod resize;
 
 use std::{
     fs::File,
@@ -26,7 +27,7 @@ use tokio::sync::MutexGuard;
 
 use self::reconcile::reconcile;
 use super::{
-    disk_limits,
+    balloon, disk_limits,
     files::file_error,
     guest::{Guest, ask, status},
     volumes::Volumes,
@@ -129,6 +130,11 @@ async fn change_locked(
         Action::Record => {}
         Action::Adjust(Adjustment::DiskLimits { disk, params }) => {
             disk_limits::set(devices.guest, devices.client, &spec, *disk, params).await?;
+        }
+        Action::Adjust(&Adjustment::Vcpus(count)) => resize::add_vcpus(devices, count, cancel).await?,
+        Action::Adjust(&Adjustment::Memory(mib)) => resize::add_memory(devices, mib, cancel).await?,
+        Action::Adjust(&Adjustment::Balloon(mib)) => {
+            balloon::set(devices.guest, devices.client, mib, cancel).await?
         }
         Action::PlugDisk(disk) => disks::plug(volumes, devices, disk).await?,
         Action::UnplugDisk(disk) => disks::unplug(devices, disk, cancel).await?,

@@ -12,13 +12,14 @@ use super::{
     Devices, disks, growth, nics,
     release::DELETED,
     requests::{self, Request},
+    resize,
 };
 use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
             argv::{self, layout},
-            disk_limits, graph,
+            balloon, disk_limits, graph,
             guest::Guest,
             stack::Stack,
         },
@@ -81,8 +82,12 @@ pub(super) async fn reconcile(devices: &Devices<'_>) -> Result<(), HypervisorErr
         return Ok(());
     }
     growth::recover(devices).await?;
+    resize::forget_missing(devices).await?;
     forget_missing(devices).await?;
     let (files, spec) = (&devices.guest.files, devices.spec()?);
+    if spec.hv.has_balloon() {
+        let _only_for_the_report = balloon::read(devices.guest, devices.client).await;
+    }
     if let Some(store) = spec.tpm_store() {
         let stack = Stack::lock(devices.guest, devices.client).await;
         stack.restore_tpm_root(&disks::node(devices, store.volume.name).await?).await?;

@@ -184,9 +184,9 @@ impl Migrations {
             (HypervisorError::Move { why, .. }, Some(said)) => refuse(format!("{why}; {said}")),
             (error, _) => error,
         })?;
-        Ok(Vec::from_iter(
-            ballooned.map(|mib| format!("its balloon keeps it at {mib} MiB until its next start")),
-        ))
+        Ok(Vec::from_iter(ballooned.map(|mib| {
+            format!("its balloon keeps it at {mib} MiB until its next start or --runtime-memory")
+        })))
     }
 
     pub(super) async fn abort_pull(&self, instance: Uuid, monitor: &Path) -> Result<(), HypervisorError> {

@@ -29,11 +29,18 @@ pub(super) const SILENCE_FACTOR: u32 = 8;
 pub(super) async fn watch(guest: &Guest, period: Duration, store: impl Fn(Vec<DiskStats>)) {
     let mut silence_pause = SILENCE_PAUSE;
     while let Some(client) = guest.qmp().await {
-        if let Some(spec) = guest.spec().filter(|spec| spec.data_disks().next().is_some()) {
+        if let Some(spec) =
+            guest.spec().filter(|spec| spec.data_disks().next().is_some() || spec.hv.has_balloon())
+        {
             match client.run(command::query_blockstats()).await {
                 Ok(devices) => {
                     store(spec.data_disks().filter_map(|disk| disk_stats(disk, &devices)).collect());
                     silence_pause = SILENCE_PAUSE;
+                    // Here, because QEMU has just answered.
+                    if spec.hv.has_balloon() {
+                        let _keeps_the_last_value =
+                            crate::hypervisor::qemu::balloon::read(guest, &client).await;
+                    }
                 }
                 Err(QmpError::Silent { .. }) => {
                     wait_for_life(&client, silence_pause).await;
