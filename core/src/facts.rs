@@ -1,7 +1,10 @@
 //! Node facts: a node daemon's description of its host. They are untrusted, so every string and list is bounded, and no
 //! string contains control characters.
 
-use std::{collections::BTreeSet, net::IpAddr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +48,12 @@ pub struct NodeFacts {
     pub qemu_version: String,
     /// Programs that virtual machines need and that are not installed. Empty where no instances run (hooks only).
     pub missing_programs: Vec<String>,
+    /// The number of reserved huge pages, by their size: `2M` or `1G`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hugepages: BTreeMap<String, u32>,
+    /// The number of devices that guests can get, by the name that the node's configuration gives them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pci_devices: BTreeMap<String, u32>,
 }
 
 /// Control characters as blanks, and no longer than allowed.
@@ -64,6 +73,9 @@ impl NodeFacts {
         let disks = self.disks.into_iter().take(FACT_ITEMS_MAX);
         let hypervisors = self.hypervisors.iter().take(FACT_ITEMS_MAX);
         let missing_programs = self.missing_programs.iter().take(FACT_ITEMS_MAX);
+        let counts = |all: BTreeMap<String, u32>| {
+            all.into_iter().take(FACT_ITEMS_MAX).map(|(name, count)| (bounded_text(&name), count)).collect()
+        };
         NodeFacts {
             cpus: self.cpus,
             cpu_model: bounded_text(&self.cpu_model),
@@ -83,6 +95,8 @@ impl NodeFacts {
             hypervisors: hypervisors.map(|name| bounded_text(name)).collect(),
             qemu_version: bounded_text(&self.qemu_version),
             missing_programs: missing_programs.map(|name| bounded_text(name)).collect(),
+            hugepages: counts(self.hugepages),
+            pci_devices: counts(self.pci_devices),
         }
     }
 

@@ -14,7 +14,7 @@ use std::{
 use muster_core::names::{NameError, NodeName};
 use serde::Deserialize;
 
-use crate::{FileError, UserFile, UserFileError, failed};
+use crate::{FileError, PciMap, UserFile, UserFileError, failed};
 
 /// The kernel's limit for a unix socket's path, the ending zero not counted.
 pub const SOCKET_PATH_BYTES_MAX: usize = 107;
@@ -72,6 +72,8 @@ struct Written {
     replica_timeout_s: Option<NonZeroU32>,
     host_root: Option<String>,
     guest_uids: Option<String>,
+    #[serde(default)]
+    pci_devices: std::collections::BTreeMap<String, Vec<String>>,
     log: Option<String>,
 }
 
@@ -148,6 +150,7 @@ pub struct Config {
     pub host_root: PathBuf,
     /// As which users guests run, by number; where nothing is said the node daemon chooses.
     pub guest_uids: Option<RangeInclusive<u32>>,
+    pub pci_devices: PciMap,
     /// The log file; standard error where there is none.
     pub log: Option<PathBuf>,
 }
@@ -214,6 +217,8 @@ impl Config {
             guest_uids: guest_uids
                 .map(|text| check.value("guest_uids", text, parse_uids(text)))
                 .transpose()?,
+            pci_devices: PciMap::parse(&written.pci_devices)
+                .or_else(|(text, why)| check.value("pci_devices", text, Err(why)))?,
             log: optional("log", &written.log)?,
         };
         let longest = config.master_socket().as_os_str().len().max(config.node_socket().as_os_str().len());

@@ -72,6 +72,7 @@ impl Config {
             export_dir: node(NeedsRestart),
             host_root: node(NeedsRestart),
             guest_uids: node(NeedsRestart),
+            pci_devices: node(NeedsRestart),
         };
         (merged, changes)
     }

@@ -18,6 +18,7 @@ mod memory;
 mod no_proxy;
 mod old_state;
 mod pace;
+mod pci;
 mod processes;
 mod program;
 mod refusals;
@@ -48,6 +49,7 @@ pub use self::{
     no_proxy::bypasses_proxy,
     old_state::{keep_old_state, remove_old_state},
     pace::Pace,
+    pci::PciMap,
     processes::{
         GRACE, ProcessId, Status, SurvivedKill, adopt_orphans, adopts_orphans, await_without_argument,
         boot_id, end_remains, end_session, has_living_children, left_behind,

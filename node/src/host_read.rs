@@ -9,7 +9,10 @@ use std::{
     path::Path,
 };
 
-use muster_core::facts::{HostDisk, NodeFacts};
+use muster_core::{
+    facts::{HostDisk, NodeFacts},
+    params::HugePages,
+};
 
 /// The most that is read of one file: the kernel writes about 2 KiB on each processor.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -29,6 +32,10 @@ pub(crate) fn host(root: &Path) -> NodeFacts {
     let (cpus, cpu_model) = processors(&text("proc/cpuinfo"));
     let mut addresses = ipv4_addresses(&text("proc/net/fib_trie"));
     addresses.extend(ipv6_addresses(&text("proc/net/if_inet6")));
+    let reserved = |pages: HugePages| {
+        let count = text(&format!("sys/kernel/mm/hugepages/hugepages-{}kB/nr_hugepages", pages.mib() * 1024));
+        Some((pages.as_str().to_owned(), count.trim().parse().ok().filter(|count| *count > 0)?))
+    };
     NodeFacts {
         cpus,
         cpu_model,
@@ -43,6 +50,8 @@ pub(crate) fn host(root: &Path) -> NodeFacts {
         hypervisors: Vec::new(),
         missing_programs: Vec::new(),
         qemu_version: String::new(),
+        hugepages: HugePages::ALL.into_iter().filter_map(reserved).collect(),
+        pci_devices: Default::default(),
     }
 }
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use muster_core::facts::NodeFacts;
-use muster_host::{lock, tasks, wall_clock_ms};
+use muster_host::{PciMap, lock, tasks, wall_clock_ms};
 use muster_proto::{convert::host::host_facts, v1};
 use tokio::{
     sync::{Notify, OwnedMutexGuard},
@@ -43,6 +43,7 @@ pub(crate) struct HostWatch {
     root: PathBuf,
     runs_guests: bool,
     qemu: Qemu,
+    pci_devices: PciMap,
     known: Mutex<Option<HostReading>>,
     /// Told when the next look is not to be waited for.
     wake: Notify,
@@ -57,10 +58,16 @@ impl HostWatch {
             root,
             runs_guests,
             qemu: Qemu::default(),
+            pci_devices: PciMap::default(),
             known: Mutex::default(),
             wake: Notify::new(),
             turn: Default::default(),
         }
+    }
+
+    /// Makes it count these devices too.
+    pub(crate) fn offering(self, pci_devices: PciMap) -> Self {
+        HostWatch { pci_devices, ..self }
     }
 
     /// What was found last, for the wire.
@@ -87,10 +94,10 @@ impl HostWatch {
 
     async fn read(&self) -> Option<(OwnedMutexGuard<()>, NodeFacts, Option<QemuFiles>)> {
         let turn = Arc::clone(&self.turn).lock_owned().await;
-        let (root, runs_guests) = (self.root.clone(), self.runs_guests);
+        let (root, runs_guests, offered) = (self.root.clone(), self.runs_guests, self.pci_devices.clone());
         let read = tokio::task::spawn_blocking(move || {
             let files = runs_guests.then(QemuFiles::look);
-            (turn, host_read::host(&root), files)
+            (turn, NodeFacts { pci_devices: offered.counts(&root), ..host_read::host(&root) }, files)
         });
         read.await.ok()
     }

@@ -88,6 +88,8 @@ pub(crate) struct GuestProgram<'a> {
     pub(crate) log: &'a File,
     /// Takes its standard output instead of the log.
     pub(crate) stdout: Option<File>,
+    /// Whether it may lock memory, as VFIO does with all of a guest's.
+    pub(crate) locks_memory: bool,
 }
 
 impl GuestUsers {
@@ -248,6 +250,7 @@ impl GuestUsers {
     ) -> io::Result<Vec<String>> {
         let file = find_program(Path::new(program.name))?;
         let mut words = limit.words(program.disk_bytes_max.max(FILE_BYTES_MIN));
+        words.extend(program.locks_memory.then(|| "--memlock=unlimited".to_owned()));
         // After the option of `env`, and before its command.
         words.splice(1..1, program.keeps_buffers.then(|| KEEP_BUFFERS.to_owned()));
         words.extend(self.uid(guest).into_iter().flat_map(|uid| user(uid, program.groups)));

@@ -163,7 +163,15 @@ impl Node {
 fn hypervisor_paths(config: &Config, users: GuestUsers) -> HypervisorPaths {
     let certificates = config.data_certificates_link();
     let images = config.storage_dir.join(crate::images::DIRECTORY);
-    HypervisorPaths { state: config.node_dir(), run: config.run_dir.clone(), certificates, images, users }
+    HypervisorPaths {
+        state: config.node_dir(),
+        run: config.run_dir.clone(),
+        certificates,
+        images,
+        users,
+        host_root: config.host_root.clone(),
+        pci_devices: config.pci_devices.clone(),
+    }
 }
 
 /// Opens only the hypervisors, to stop guests while no daemon runs. The caller holds the node lock.

@@ -19,6 +19,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         ".muster.v1.Guest",
         ".muster.v1.GuestDisk",
         ".muster.v1.GuestNic",
+        ".muster.v1.HostFacts",
         ".muster.v1.OsContext",
         ".muster.v1.OsVerify",
         ".muster.v1.StorageAdd",

@@ -3899,6 +3899,18 @@ pub struct HostFacts {
     /// Programs that virtual machines need and that are not installed. Empty where no instances run (hooks only).
     #[prost(string, repeated, tag = "14")]
     pub missing_programs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The number of reserved huge pages, by their size: 2M or 1G.
+    #[prost(btree_map = "string, uint32", tag = "15")]
+    pub hugepages: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u32,
+    >,
+    /// The number of PCI devices that guests can get, by name.
+    #[prost(btree_map = "string, uint32", tag = "16")]
+    pub pci_devices: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u32,
+    >,
 }
 /// The CPUs that a node can give to guests. Features have QEMU's names.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -197,6 +197,10 @@ fn facts() -> Vec<NodeField> {
             json!(it.hypervisors)
         }),
         fact("qemu_version", "QEMU", Kind::Text, "Version of QEMU", |it| json!(it.qemu_version)),
+        fact("hugepages", "HugePages", Kind::Other, "Reserved huge pages, by size", |it| json!(it.hugepages)),
+        fact("pci_devices", "PCIDevices", Kind::Other, "PCI devices for guests, by name", |it| {
+            json!(it.pci_devices)
+        }),
         NodeField::new(
             "facts_age",
             "FactsAge",

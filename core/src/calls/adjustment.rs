@@ -43,7 +43,7 @@ impl Adjustment {
     /// If that would need a restart.
     pub fn check(&self, guest: &GuestSpec) -> Result<(), String> {
         let (be, has) = (&guest.be, guest.be.memory_mib());
-        let step = MEMORY_STEP_MIB;
+        let step = guest.hv.hugepages.map_or(0, |pages| pages.mib()).max(MEMORY_STEP_MIB);
         Err(match *self {
             Adjustment::Vcpus(count) if count < be.vcpus.0 => {
                 format!("the guest runs with {} vCPUs, and none can be removed", be.vcpus.0)
@@ -71,6 +71,9 @@ impl Adjustment {
             }
             Adjustment::Memory(mib) if mib > has && guest.dimms().len() >= DIMM_SLOTS => {
                 format!("the guest has filled its {DIMM_SLOTS} memory slots since it was started")
+            }
+            Adjustment::Balloon(mib) if mib < has && guest.hv.locks_memory() => {
+                "a guest with huge pages or passed devices cannot return memory to its node".to_owned()
             }
             Adjustment::Balloon(_) if !guest.hv.has_balloon() => {
                 "the guest has no balloon: start it with the hypervisor parameter balloon=true".to_owned()

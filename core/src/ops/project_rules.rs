@@ -105,6 +105,7 @@ pub(super) fn check(
     if given.context.is_confined {
         check_nics(cluster, before, after)?;
         super::network::spoof_filter::check_confined(cluster, before, after)?;
+        check_devices(cluster, before, after)?;
         before
             .filter(|it| it.up && after.up)
             .map_or(Ok(()), |it| check_shrinking(cluster, project, it, after))?;
@@ -151,6 +152,19 @@ fn check_nics(cluster: &Cluster, before: Option<&Instance>, after: &Instance) ->
         }
     }
     Ok(())
+}
+
+/// No quota counts PCI devices, so a clone, an import or a rollback must not bring any.
+fn check_devices(cluster: &Cluster, before: Option<&Instance>, after: &Instance) -> Result<(), Refusal> {
+    let wanted = after.params.hv.get("pci_devices").unwrap_or_default();
+    if wanted.is_empty()
+        || before.is_some_and(|it| cluster.hv_of(it).pci_devices == cluster.hv_of(after).pci_devices)
+    {
+        return Ok(());
+    }
+    Err(Refusal::policy_violation(format!(
+        "it would get pci_devices={wanted}, which requires the role operator on the whole cluster"
+    )))
 }
 
 /// A guest keeps its memory and vCPUs until it stops, so the quota must not get them back before.

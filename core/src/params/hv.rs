@@ -1,9 +1,9 @@
 //! Hypervisor parameters (`-H`), named as those of Ganeti's `kvm`.
 
 use super::{
-    Accel, BootOrder, CdromImage, CdromType, Count, CpuType, DiskAio, DiskCache, DiskDiscard, DiskType,
-    Firmware, HostPath, Keymap, KvmFlag, Line, MachineVersion, NicType, ParamDef, ParamValue, RebootBehavior,
-    ScsiController, Support, UsbMouse, Vga, VncBind,
+    Accel, BootOrder, CdromImage, CdromType, Count, CpuMask, CpuType, DiskAio, DiskCache, DiskDiscard,
+    DiskType, Firmware, HostPath, HugePages, Keymap, KvmFlag, Line, MachineVersion, MemPath, NicType,
+    ParamDef, ParamValue, PciDevices, RebootBehavior, ScsiController, Support, UsbMouse, Vga, VncBind,
     hv_values::{KvmExtra, MachineLayout},
     table::params,
 };
@@ -35,6 +35,14 @@ params! {
     cpu_cores: Count<0, VCPUS_MAX> = "0", AtStart, for_teams;
     /// Threads per core; 0 lets QEMU derive it.
     cpu_threads: Count<0, VCPUS_MAX> = "0", AtStart, for_teams;
+    /// Host CPUs on which the guest runs.
+    cpu_mask: CpuMask = "all", AtStart;
+    /// Takes the guest's memory from the node's huge pages of this size. Ganeti does not have this parameter.
+    hugepages: Option<HugePages> = "", AtStart;
+    /// Ganeti's way to ask for huge pages. It implies `hugepages=2M` unless that is set; nothing needs to be mounted.
+    mem_path: Option<MemPath> = "", AtStart;
+    /// PCI devices of the node that are passed through to the guest. Ganeti does not have this parameter.
+    pci_devices: PciDevices = "", AtStart;
     /// Gives the guest a balloon for `--runtime-memory`, through which it also returns free pages to the node. Ganeti
     /// does not have this parameter: its guests always have a balloon.
     balloon: bool = "False", AtStart, for_teams;
@@ -138,8 +146,6 @@ const OTHERS: &[ParamDef] = &[
     fixed::<bool>("acpi", "True", "a clean shutdown needs ACPI"),
     fixed::<bool>("vnet_hdr", "True", "tap devices always use virtio headers"),
     fixed::<Line>("migration_mode", "live", "migrations are always live"),
-    fixed::<Line>("mem_path", "", "file-backed memory is not supported"),
-    fixed::<Line>("cpu_mask", "all", "CPU pinning is not supported"),
     fixed::<Line>("soundhw", "", "guests have no sound card"),
     fixed::<Line>("usb_devices", "", "USB devices are not supported"),
     fixed::<Line>("floppy_image_path", "", "guests have no floppy drive"),
@@ -165,6 +171,7 @@ impl HvParams {
 
     /// Sets the values that others imply.
     fn imply(&mut self) {
+        self.hugepages = self.hugepages.or(self.mem_path.map(|_| HugePages::Mib2));
         if self.secure_boot {
             self.firmware = Firmware::Uefi;
         }
@@ -192,6 +199,15 @@ impl HvParams {
         let is_unbootable = second == CdromType::Paravirtual && self.boot_order == BootOrder::Cdrom;
         let first = if is_unbootable { CdromType::Ide } else { second };
         [self.cdrom_image_path.as_ref().map(|_| first), self.cdrom2_image_path.as_ref().map(|_| second)]
+    }
+
+    /// Whether the guest's memory stays allocated on the node, whatever a balloon does.
+    pub fn locks_memory(&self) -> bool {
+        self.hugepages.is_some() || self.passes_devices()
+    }
+
+    pub fn passes_devices(&self) -> bool {
+        !self.pci_devices.names().is_empty()
     }
 
     pub fn has_balloon(&self) -> bool {

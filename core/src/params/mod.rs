@@ -14,6 +14,7 @@
 //! [`HvParams::without_new_devices`].
 
 mod be;
+mod dedicated;
 mod disk;
 mod error;
 mod hv;
@@ -30,6 +31,7 @@ mod tests;
 mod value;
 
 pub use be::{BeParams, OnFailure};
+pub use dedicated::{CpuMask, HugePages, MemPath, PciDevices};
 pub use disk::{AccessMode, DiskParams};
 pub use error::ParamError;
 pub(crate) use error::shown;

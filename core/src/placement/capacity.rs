@@ -143,6 +143,7 @@ impl Size {
             is_pinned: false,
             tags: self.tags.clone(),
             required_nodes: self.be.required_nodes.clone(),
+            dedicated: Vec::new(),
             preferred_nodes: self.be.preferred_nodes.clone(),
             cpu: None,
         }

@@ -61,6 +61,7 @@ impl Violation {
             Violation::Memory { .. } => "memory",
             Violation::PoolSpace { .. } | Violation::Disk { .. } => "disk space",
             Violation::Vcpus { .. } => "vCPUs",
+            Violation::Dedicated { .. } | Violation::DedicatedReserve { .. } => "huge pages or PCI devices",
             Violation::Reserve { .. } | Violation::Stranded { .. } => "memory for N+1",
             Violation::Exclusion { .. } => "exclusion tag",
             Violation::Separated { .. } => "together tag",
@@ -75,9 +76,10 @@ impl Violation {
             Violation::Memory { needs, has }
             | Violation::Disk { needs, has }
             | Violation::PoolSpace { needs, has, .. }
+            | Violation::Dedicated { needs, has, .. }
             | Violation::Vcpus { needs, has } => real(needs - has.max(0)) / real(needs),
             Violation::Reserve { needs, free, .. } => real(needs - free.max(0)) / real(needs) / 2.0,
-            Violation::Stranded { .. } => 0.0,
+            Violation::Stranded { .. } | Violation::DedicatedReserve { .. } => 0.0,
             Violation::Filtered
             | Violation::Exclusion { .. }
             | Violation::Separated { .. }
@@ -104,6 +106,7 @@ impl Model {
     }
 
     /// Describes a violation, to follow the name of its node.
+    #[expect(clippy::too_many_lines, reason = "one arm for each violation")]
     pub(super) fn describe(&self, guest: &Guest, node: usize, violation: Violation) -> String {
         let (name, pools) = (|node| self.layout().name(node), &self.layout().nodes[node].pools);
         let short = |what: &str, needs, has: i64| {
@@ -175,6 +178,12 @@ impl Model {
                 format!("does not accept migrations from {} (tag {})", name(from), missing.join(", "))
             }
             Violation::Cpu { from } => self.describe_cpu(guest, from, node),
+            Violation::Dedicated { index, needs, has } => {
+                format!("has {} left, but the instance needs {needs}", guest.dedicated[index].0.show(has))
+            }
+            Violation::DedicatedReserve { index, failed, lacks } => {
+                format!("would lack {} if {} fails", guest.dedicated[index].0.show(lacks), name(failed))
+            }
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{
     cpus::GuestCpu,
+    dedicated,
     hosts::{Host, Hosts},
     layout::{self, Amounts, Group, Layout, NodeState, amount, real, whole},
     model::{Guest, Model, Nodes, Power},
@@ -15,7 +16,7 @@ use crate::{
     ipolicy::Overcommit,
     model::{Cluster, CopyState, Instance, Node},
     names::NodeName,
-    params::NodeFields,
+    params::{BeParams, HvParams, NodeFields},
     storage::PoolName,
 };
 
@@ -36,9 +37,14 @@ fn replica_disk(instance: &Instance) -> i64 {
     amount(instance.disks.iter().flat_map(|disk| disk.mirrors.iter().map(|_| disk.size_mib)).sum::<u64>())
 }
 
+/// Returns the MiB that a guest takes outside huge pages. A balloon does not lower it, because the guest can deflate that.
+fn memory(cluster: &Cluster, be: &BeParams, hv: &HvParams) -> u64 {
+    cluster.hypervisor.memory_overhead_mib() + if hv.hugepages.is_some() { 0 } else { be.memory_mib() }
+}
+
 impl Guest {
     pub fn of(cluster: &Cluster, instance: &Instance) -> Self {
-        let be = cluster.be_of(instance);
+        let (be, hv) = (cluster.be_of(instance), cluster.hv_of(instance));
         let reach = match instance.template.reach() {
             Reach::Secondary if instance.replicas().next().is_none() => Reach::Primary,
             reach @ (Reach::Primary | Reach::Secondary | Reach::AnyNode) => reach,
@@ -46,7 +52,7 @@ impl Guest {
         Guest {
             name: instance.name.to_string(),
             size: Amounts {
-                memory: amount(be.memory_mib() + cluster.hypervisor.memory_overhead_mib()),
+                memory: amount(memory(cluster, &be, &hv)),
                 disk: amount(
                     instance
                         .disks
@@ -57,6 +63,7 @@ impl Guest {
                 ),
                 vcpus: be.vcpus.0.into(),
             },
+            dedicated: if instance.offline { Vec::new() } else { dedicated::needs(&hv, be.memory_mib()) },
             replica_disk: replica_disk(instance),
             shares: pools::shares_of(cluster, instance),
             needs_shared_storage: instance.shared_volumes().any(|it| it.pool == PoolName::SHARED_FILE),
@@ -68,21 +75,20 @@ impl Guest {
                 (false, false) => Power::Down,
             },
             auto_balance: be.auto_balance,
-            is_pinned: (instance.up && be.always_failover) || !can_move(cluster, instance),
+            is_pinned: (instance.up && (be.always_failover || hv.passes_devices()))
+                || !can_move(cluster, instance),
             tags: instance.tags.to_texts(),
             required_nodes: be.required_nodes,
             preferred_nodes: be.preferred_nodes,
-            cpu: (instance.up && cluster.hypervisor.migrates_live()).then(|| {
-                let hv = cluster.hv_of(instance);
-                GuestCpu { accel: hv.accelerator(), cpu_type: hv.cpu_type }
-            }),
+            cpu: (instance.up && cluster.hypervisor.migrates_live())
+                .then(|| GuestCpu { accel: hv.accelerator(), cpu_type: hv.cpu_type }),
         }
     }
 
     /// Whether the two take the same of their nodes.
     pub fn has_same_size(&self, other: &Guest) -> bool {
         let size = |guest: &Guest| (guest.on_primary(), guest.replica_disk, guest.auto_balance);
-        size(self) == size(other) && self.shares == other.shares
+        size(self) == size(other) && self.shares == other.shares && self.dedicated == other.dedicated
     }
 }
 
@@ -105,6 +111,7 @@ fn can_move(cluster: &Cluster, instance: &Instance) -> bool {
 fn sizes(cluster: &Cluster, host: Option<&Host>, overcommit: Overcommit) -> Option<(Amounts, Amounts)> {
     let host = host?;
     let (memory, cpus) = (amount(host.facts.memory_mib?), i64::from(host.facts.cpus?));
+    let memory = (memory - dedicated::reserved_mib(&host.facts)).max(memory.min(1));
     let times = |amount: i64, ratio: f64| whole(real(amount) * ratio);
     let reserved = amount(overcommit.host_memory_mib).min(memory);
     let added = pools::rooms_of(cluster, Some(host), overcommit.disk)
@@ -145,7 +152,7 @@ pub fn reserved_memory<'a>(cluster: &Cluster, secondaries: impl Iterator<Item = 
         let be = cluster.be_of(instance);
         if be.auto_balance {
             *by_primary.entry(&instance.primary).or_default() +=
-                be.memory_mib() + cluster.hypervisor.memory_overhead_mib();
+                memory(cluster, &be, &cluster.hv_of(instance));
         }
     }
     by_primary.into_values().max().unwrap_or_default()
@@ -214,6 +221,7 @@ fn layout_of(cluster: &Cluster, hosts: &Hosts) -> Layout {
             total,
             limit,
             host_cpus: 0,
+            dedicated: host.map(|host| dedicated::offers(&host.facts)).unwrap_or_default(),
             cpu: host.and_then(|host| host.cpu.clone()),
         })
     };

@@ -94,6 +94,7 @@ pub(super) struct Node {
     pub(super) limit: Amounts,
     /// The CPUs that the host itself counts as using.
     pub(super) host_cpus: i64,
+    pub(super) dedicated: std::collections::BTreeMap<super::dedicated::Resource, i64>,
     pub(super) cpu: Option<Arc<HostCpu>>,
 }
 

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{
+    dedicated::Resource,
     hosts::Hosts,
     layout::Amounts,
     model::{Guest, Model, Nodes},
@@ -30,6 +31,8 @@ pub struct Ledger {
     held: Vec<(usize, Amounts)>,
     /// The same by pool and node.
     held_in_pools: Vec<(usize, usize, i64)>,
+    /// The same by node and dedicated resource.
+    held_dedicated: Vec<(usize, Resource, i64)>,
 }
 
 impl Ledger {
@@ -80,6 +83,9 @@ impl Ledger {
         for (pool, node, mib) in self.held_in_pools.drain(..) {
             model.usage.hold_in_pool(pool, node, -mib);
         }
+        for (node, resource, count) in self.held_dedicated.drain(..) {
+            model.usage.stock(node, &resource).used -= count;
+        }
         for name in std::mem::take(&mut self.stale) {
             match cluster.instances.get(&name) {
                 Some(instance) => model.put(Guest::of(cluster, instance), &Nodes::of(instance)),
@@ -93,6 +99,17 @@ impl Ledger {
             let Some((before, after)) = before.zip(model.entry(claim.name.as_str()).cloned()) else {
                 continue;
             };
+            for (resource, had) in before.demand.dedicated() {
+                let node = before.at.primary;
+                let kept = after
+                    .demand
+                    .dedicated()
+                    .iter()
+                    .find(|(it, _)| it == resource && after.at.primary == node);
+                let left = (had - kept.map_or(0, |(_, has)| *has)).max(0);
+                model.usage.stock(node, resource).used += left;
+                self.held_dedicated.push((node, resource.clone(), left));
+            }
             for node in before.at.nodes() {
                 let left = before.demand.on(node, before.at).beyond(after.demand.on(node, after.at));
                 model.usage.hold(node, left, 1);

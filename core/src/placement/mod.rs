@@ -20,6 +20,7 @@ mod balance;
 mod capacity;
 mod choose;
 mod cpus;
+mod dedicated;
 mod explain;
 mod from_cluster;
 mod hosts;

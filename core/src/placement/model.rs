@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     cpus::{GuestCpu, Losses},
+    dedicated::Resource,
     layout::{Amounts, Layout},
     pools::Shares,
     score::Objective,
@@ -24,8 +25,9 @@ pub(super) enum Power {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Guest {
     pub(super) name: String,
-    /// The memory includes the hypervisor's overhead.
+    /// The memory includes the hypervisor's overhead, and no huge pages.
     pub(super) size: Amounts,
+    pub(super) dedicated: Vec<(Resource, i64)>,
     /// The disk space on its secondary node.
     pub(super) replica_disk: i64,
     pub(super) shares: Shares,
@@ -140,13 +142,15 @@ impl Model {
         let tags = shared.map(|(tag, affinity)| (self.usage.tag_index(tag), affinity)).collect();
         let (desired, cpu_losses) =
             (layout.tag_rules.desired(&guest.tags), guest.cpu.as_ref().and_then(|cpu| self.losses_of(cpu)));
-        let rules = Rules { tags, desired, required, preferred, cpu_losses };
+        let rules =
+            Rules { tags, desired, required, preferred, cpu_losses, dedicated: guest.dedicated.clone() };
         let primary = guest.on_primary();
         Demand {
             primary,
             millicpus: 0,
             replica_disk: guest.replica_disk,
             protected: if guest.auto_balance { primary.memory } else { 0 },
+            auto_balance: guest.auto_balance,
             reach: guest.reach,
             needs_shared_storage: guest.needs_shared_storage,
             shares: guest.shares.clone(),

@@ -59,6 +59,20 @@ impl Model {
                 format!("has instances with {memory} of memory that no other node could take if it fails");
             add(layout.name(failed), vec![(ProblemKind::Redundancy, text)]);
         }
+        for ((node, resource), stock) in &self.usage.stocks {
+            let (total, (peak, failed)) = (self.usage.offered(*node, resource), stock.peak());
+            if peak <= total
+                || !layout.nodes[*node].is_measured
+                || layout.nodes[*node].state == NodeState::Offline
+            {
+                continue;
+            }
+            let (kind, need) = match stock.used > total {
+                true => (ProblemKind::Memory, format!("its instances need {}", stock.used)),
+                false => (ProblemKind::Redundancy, format!("needs {peak} if {} fails", layout.name(failed))),
+            };
+            add(layout.name(*node), vec![(kind, format!("has {}, but {need}", resource.show(total)))]);
+        }
         for entry in &self.entries {
             add(&entry.guest.name, self.instance_problems(entry));
         }

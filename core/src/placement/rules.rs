@@ -17,7 +17,7 @@ pub enum Severity {
     Soft,
     /// Memory and disk space.
     Capacity,
-    /// The parameter `required_nodes`.
+    /// The parameter `required_nodes`, and huge pages and PCI devices, which cannot be overcommitted.
     Required,
     /// The node takes no instances. Operations decide that for the nodes that they name.
     Closed,
@@ -49,6 +49,17 @@ pub(super) enum Violation {
     Vcpus {
         needs: i64,
         has: i64,
+    },
+    /// Of the instance's dedicated resource at this index.
+    Dedicated {
+        index: usize,
+        needs: i64,
+        has: i64,
+    },
+    DedicatedReserve {
+        index: usize,
+        failed: usize,
+        lacks: i64,
     },
     /// The node could not take over the mirrored instances of `failed`.
     Reserve {
@@ -83,13 +94,14 @@ impl Violation {
             | Violation::NoSharedStorage
             | Violation::PoolUnusable { .. }
             | Violation::Cpu { .. } => Severity::Closed,
-            Violation::Filtered => Severity::Required,
+            Violation::Filtered | Violation::Dedicated { .. } => Severity::Required,
             Violation::Unmeasured
             | Violation::Memory { .. }
             | Violation::Disk { .. }
             | Violation::PoolSpace { .. } => Severity::Capacity,
             Violation::Vcpus { .. }
             | Violation::Reserve { .. }
+            | Violation::DedicatedReserve { .. }
             | Violation::Stranded { .. }
             | Violation::Exclusion { .. }
             | Violation::Separated { .. }
@@ -234,6 +246,11 @@ impl Usage {
             self.check_pools(change, to, index, report)?;
         } else if needs.disk > 0 && needs.disk >= has.disk {
             report(index, Violation::Disk { needs: needs.disk, has: has.disk })?;
+        }
+        for resource in 0..change.demand.dedicated().len() {
+            if let Some(violation) = self.check_dedicated(change, to, index, resource) {
+                report(index, violation)?;
+            }
         }
         if needs.vcpus > 0 && needs.vcpus > has.vcpus {
             report(index, Violation::Vcpus { needs: needs.vcpus, has: has.vcpus })?;

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     cpus::Losses,
+    dedicated::{Resource, Stock},
     layout::{Amounts, Layout},
     pools::{Share, Shares},
     score::{Objective, Points, Sums},
@@ -48,6 +49,7 @@ pub(super) struct Rules {
     pub(super) required: Option<Arc<[bool]>>,
     pub(super) preferred: Option<Arc<[bool]>>,
     pub(super) cpu_losses: Option<Losses>,
+    pub(super) dedicated: Vec<(Resource, i64)>,
 }
 
 /// An instance's requirements, resolved against a layout.
@@ -60,6 +62,7 @@ pub(super) struct Demand {
     pub(super) shares: Shares,
     /// The memory that it needs elsewhere if its primary node fails.
     pub(super) protected: i64,
+    pub(super) auto_balance: bool,
     pub(super) reach: Reach,
     pub(super) needs_shared_storage: bool,
     pub(super) rules: Option<Arc<Rules>>,
@@ -157,6 +160,8 @@ pub(super) struct Usage {
     pub(super) floating_counts: Vec<i64>,
     /// The committed space, by the index of the pool and, for a local pool, that of the node.
     pools: BTreeMap<(usize, Option<usize>), i64>,
+    /// By node and resource.
+    pub(super) stocks: BTreeMap<(usize, Resource), Stock>,
     pub(super) tags: Vec<TagUse>,
     tag_indexes: BTreeMap<String, usize>,
     /// By group.
@@ -176,6 +181,7 @@ impl Usage {
             floating: vec![Vec::new(); count],
             floating_counts: vec![0; layout.groups.len()],
             pools: BTreeMap::new(),
+            stocks: BTreeMap::new(),
             tags: Vec::new(),
             tag_indexes: BTreeMap::new(),
             sums,
@@ -248,6 +254,7 @@ impl Usage {
 
     fn count(&mut self, demand: &Demand, at: Assignment, times: i64) {
         let primary = at.primary;
+        self.count_dedicated(demand, at, times);
         for (pool, share) in demand.shares() {
             for (node, mib) in at.nodes().zip([share.primary, share.replica]) {
                 self.hold_in_pool(*pool, node, times * mib);

@@ -5,8 +5,8 @@ use crate::{
     devices::Slot,
     node_access::FilePath,
     params::{
-        BootOrder, CdromType, Chipset, DiskAio, DiskCache, DiskType, HvParams, NicMode, ParamError, Params,
-        ScsiController, ValueKind, Vga,
+        BootOrder, CdromType, Chipset, DiskAio, DiskCache, DiskType, HvParams, NicMode, ParamError,
+        ParamValue, Params, ScsiController, ValueKind, Vga,
     },
 };
 
@@ -91,6 +91,7 @@ impl GuestSpec {
             return wrong("tpm", "True", &accepted);
         }
         self.check_topology()?;
+        self.check_dedicated()?;
         self.check_addresses()?;
         for (index, nic) in self.nics.iter().enumerate() {
             nic.params.check().map_err(|why| ParamError(format!("NIC {index}: {why}")))?;
@@ -98,6 +99,25 @@ impl GuestSpec {
                 let why = ParamError::value("NIC", "mode", "routed", "ip=ADDRESS with it");
                 return Err(ParamError(format!("NIC {index}: {why}")));
             }
+        }
+        Ok(())
+    }
+
+    fn check_dedicated(&self) -> Result<(), ParamError> {
+        let (hv, vcpus, mib) = (&self.hv, self.be.vcpus_max(), self.be.memory_mib());
+        if !u32::try_from(hv.cpu_mask.sets().len()).is_ok_and(|sets| sets == 1 || sets == vcpus) {
+            let accepted = format!("one set of CPUs, or one for each vCPU that the guest can have ({vcpus})");
+            return wrong("cpu_mask", &hv.cpu_mask.show(), &accepted);
+        }
+        if let Some(pages) = hv.hugepages.filter(|pages| !mib.is_multiple_of(pages.mib())) {
+            return wrong("hugepages", pages.as_str(), &format!("a size that divides maxmem={mib}"));
+        }
+        if hv.balloon && hv.locks_memory() {
+            return wrong(
+                "balloon",
+                "True",
+                "false, because hugepages and pci_devices keep the memory allocated",
+            );
         }
         Ok(())
     }

@@ -115,7 +115,7 @@ impl Agent {
         }
         let calls_cluster =
             fs::read_to_string(folder.join(CALLS_CLUSTER)).ok().and_then(|text| text.parse().ok());
-        let host = HostWatch::new(config.host_root.clone(), runs_guests);
+        let host = HostWatch::new(config.host_root.clone(), runs_guests).offering(config.pci_devices.clone());
         Ok(Agent {
             config: Mutex::new(Arc::new(config)),
             members,

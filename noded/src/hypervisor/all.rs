@@ -22,6 +22,9 @@ pub struct HypervisorPaths {
     /// The directory of uploaded images.
     pub images: PathBuf,
     pub users: GuestUsers,
+    /// The host's root directory, and the devices there that guests can get.
+    pub host_root: PathBuf,
+    pub pci_devices: muster_host::PciMap,
 }
 
 /// The hypervisors of this node.

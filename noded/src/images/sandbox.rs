@@ -196,6 +196,7 @@ impl<'a> Runner<'a> {
             disk_bytes_max: file_bytes_max,
             keeps_buffers: false,
             stdout: None,
+            locks_memory: false,
             files,
             log: &log,
         });

@@ -152,6 +152,7 @@ async fn read_with_io_uring(users: &GuestUsers, owner: Uuid, program: QemuProgra
     let command = GuestProgram {
         keeps_buffers: false,
         stdout: None,
+        locks_memory: false,
         name,
         arguments: &arguments,
         groups: &[],

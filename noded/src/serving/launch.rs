@@ -128,6 +128,7 @@ impl Serving {
             name: PROGRAM,
             keeps_buffers: true,
             stdout: None,
+            locks_memory: false,
             arguments: &arguments,
             groups: &[],
             disk_bytes_max: backing.bytes,

@@ -65,6 +65,8 @@ pub fn node_facts(wire: v1::HostFacts) -> NodeFacts {
         hypervisors: wire.hypervisors,
         qemu_version: wire.qemu_version,
         missing_programs: wire.missing_programs,
+        hugepages: wire.hugepages,
+        pci_devices: wire.pci_devices,
     }
     .bounded()
 }
@@ -87,6 +89,8 @@ pub fn host_facts(facts: &NodeFacts, collected_ms: u64) -> v1::HostFacts {
         hypervisors: facts.hypervisors.clone(),
         qemu_version: facts.qemu_version.clone(),
         missing_programs: facts.missing_programs.clone(),
+        hugepages: facts.hugepages.clone(),
+        pci_devices: facts.pci_devices.clone(),
     }
 }
 

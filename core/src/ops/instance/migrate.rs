@@ -99,6 +99,8 @@ impl InstanceMigrate {
             format!("guests of the {} hypervisor cannot be migrated", cluster.hypervisor.as_str())
         } else if !instance.up {
             format!("instance {} is down", self.instance)
+        } else if cluster.hv_of(instance).passes_devices() {
+            format!("{} has a passed PCI device, whose state cannot be migrated", self.instance)
         } else {
             return Ok(None);
         };

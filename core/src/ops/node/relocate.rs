@@ -39,6 +39,7 @@ pub(crate) struct Relocation<'a> {
     jobs: Vec<FollowUp>,
     /// Each cause of refusal, with the instances to which it applies.
     refused: BTreeMap<String, Vec<InstanceName>>,
+    warnings: Vec<String>,
 }
 
 impl<'a> Relocation<'a> {
@@ -46,7 +47,15 @@ impl<'a> Relocation<'a> {
     pub(crate) fn new(given: CheckInput<'a>, node: &'a NodeName, mut options: MoveOptions) -> Self {
         (options.placement.ignore_soft_errors, options.placement.best_effort) = (true, true);
         let model = Model::of(given.cluster, &given.hosts.cloned().unwrap_or_default());
-        Relocation { given, node, options, model, jobs: Vec::new(), refused: BTreeMap::new() }
+        Relocation {
+            given,
+            node,
+            options,
+            model,
+            jobs: Vec::new(),
+            refused: BTreeMap::new(),
+            warnings: Vec::new(),
+        }
     }
 
     /// Lists the node's primary instances, largest first, because those are the hardest to place.
@@ -82,7 +91,16 @@ impl<'a> Relocation<'a> {
         let cluster = self.given.cluster;
         let is_away = lookup::node(cluster, &instance.primary)?.offline;
         let migrates = cluster.hypervisor.migrates_live() && !cluster.be_of(instance).always_failover;
-        let is_live = instance.up && !is_away && migrates;
+        let is_running = instance.up && !is_away;
+        let has_devices = cluster.hv_of(instance).passes_devices();
+        if is_running && migrates && has_devices {
+            return Err(Refusal::wrong_state(
+                "a guest with a passed PCI device cannot be migrated: shut it down, or set always_failover=true to have it \
+                 restarted on another node"
+                    .to_owned(),
+            ));
+        }
+        let is_live = is_running && migrates;
         let template = instance.template.as_str();
         let node = match instance.template.reach() {
             Reach::Secondary => None,
@@ -115,6 +133,11 @@ impl<'a> Relocation<'a> {
         };
         let after = op.claim(self.given)?.expect("a move commits its instance");
         self.book(instance, &Nodes::of(&after), is_live)?;
+        if is_running && has_devices {
+            let (name, node) = (&instance.name, &after.primary);
+            self.warnings
+                .push(format!("{name} has a passed PCI device, so it is shut down and started on {node}"));
+        }
         Ok(op)
     }
 
@@ -255,7 +278,8 @@ impl<'a> Relocation<'a> {
             }));
         }
         FollowUp::check_count(self.jobs.len())?;
-        let warnings = causes.iter().map(|cause| format!("left on {node}: {cause}")).collect();
+        let warnings =
+            causes.iter().map(|cause| format!("left on {node}: {cause}")).chain(self.warnings).collect();
         Ok(RelocationRequest { jobs: self.jobs, warnings })
     }
 }

@@ -222,6 +222,7 @@ fn node<'a>(
         total,
         limit: Amounts { memory: free(3, "free memory")?, disk: free(5, "free disk space")?, vcpus },
         host_cpus,
+        dedicated: Default::default(),
         cpu: None,
     };
     Ok((node, total.memory - amount(2, "host memory")?))
@@ -269,6 +270,7 @@ fn instance<'a>(
         is_pinned: is_forthcoming,
         tags: row.list(9),
         required_nodes: None,
+        dedicated: Vec::new(),
         preferred_nodes: None,
         cpu: None,
     };

@@ -15,6 +15,7 @@ use super::{
     files::{GuestFiles, file_error, gone},
     guest::Guest,
     logs::LogArchive,
+    vfio::Vfio,
 };
 use crate::hypervisor::{Consoles, GuestLog, HypervisorError, HypervisorPaths, Logs};
 
@@ -25,6 +26,7 @@ pub(super) struct Guests {
     /// Holds their sockets.
     pub(super) run: PathBuf,
     pub(super) runtime: Handle,
+    pub(super) vfio: Vfio,
     listed: Mutex<BTreeMap<Uuid, Arc<Guest>>>,
     logs: LogArchive,
 }
@@ -37,7 +39,8 @@ impl Guests {
             fs::create_dir_all(folder).map_err(|source| file_error("create", folder, source))?;
         }
         let logs = LogArchive::open(paths.state.join("logs"));
-        Ok(Guests { state, run, runtime: Handle::current(), listed: Mutex::default(), logs })
+        let vfio = Vfio::new(paths.pci_devices.clone(), paths.host_root.clone());
+        Ok(Guests { state, run, vfio, runtime: Handle::current(), listed: Mutex::default(), logs })
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Uuid, Arc<Guest>>> {
@@ -85,9 +88,24 @@ impl Guests {
         if guest.has_ended() { Ok(()) } else { changed }
     }
 
+    /// Returns the PCI devices of a guest once it has ended, because nobody may ever stop it.
+    pub(super) async fn release_devices(self: Arc<Self>, guest: Arc<Guest>) {
+        guest.ended().await;
+        let (vfio, folder, instance) = (self.vfio.clone(), guest.files.folder.clone(), guest.instance);
+        let is_replaced = move || self.get(instance).is_none_or(|listed| !Arc::ptr_eq(&listed, &guest));
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || vfio.release(&folder, is_replaced)).await
+        {
+            tracing::error!(guest = %instance, %error, "cannot return a guest's PCI devices to the host");
+        }
+    }
+
     /// Forgets a guest that is down, and archives its logs.
     pub(super) fn forget(&self, instance: Uuid) -> Result<(), HypervisorError> {
         let files = self.files(instance);
+        // The devices stay free for other guests even if the host's driver does not take them.
+        if let Err(error) = self.vfio.release(&files.folder, || false) {
+            tracing::error!(guest = %instance, %error, "cannot return a guest's PCI devices to the host");
+        }
         // A full disk must not keep a guest from being stopped.
         if let Err(error) = self.logs.save(instance, &files) {
             tracing::warn!(guest = %instance, error = error_chain(&error), "cannot archive a guest's logs");

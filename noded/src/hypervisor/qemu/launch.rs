@@ -7,7 +7,7 @@ use muster_core::{
     spec::{GuestSpec, Layout, Machine},
 };
 use muster_host::{
-    OpenFiles, Process, error_chain,
+    OpenFiles, Process, error_chain, output_of,
     tasks::{self, Task},
 };
 use tokio::time::{sleep, timeout};
@@ -21,7 +21,7 @@ use super::{
     firmware,
     guest::{Guest, SERVE_LIMIT, status},
     guests::Guests,
-    hotplug, io_retry,
+    hotplug, huge_pages, io_retry,
     machine::MachineTypeCache,
     media, monitor,
     probe::{self, PROGRAM},
@@ -30,7 +30,7 @@ use super::{
     released,
     replicas::Records,
     shutdown::{self, MIRRORS_LIMIT},
-    snapshot, stats, tpm, vnc,
+    snapshot, stats, tpm, vfio, vnc,
     volumes::Volumes,
 };
 use crate::{
@@ -93,7 +93,24 @@ impl Launcher {
             abandoned::watch(&guest);
         }
         self.guests.insert(Arc::clone(&guest));
+        if guest.spec().is_none_or(|spec| spec.hv.passes_devices()) {
+            let release = Arc::clone(&self.guests).release_devices(Arc::clone(&guest));
+            Task::optional("guest-devices").spawn(tasks::idle(release));
+        }
         guest
+    }
+
+    /// Takes a guest's PCI devices from the host, and returns the functions of each.
+    async fn claim_devices(&self, guest: &GuestSpec, files: &GuestFiles) -> Result<Vec<Vec<String>>, String> {
+        if !guest.hv.passes_devices() {
+            return Ok(Vec::new());
+        }
+        let _may_be_built_in = output_of("modprobe".as_ref(), &[vfio::DRIVER.to_owned()], SERVE_LIMIT).await;
+        let uid = self.volumes.users.uid(guest.uuid);
+        self.guests
+            .vfio
+            .claim(&files.folder, guest.hv.pci_devices.names(), uid)
+            .map_err(|why| why.to_string())
     }
 
     /// Launches a guest; one that does not start is forgotten.
@@ -168,6 +185,7 @@ impl Launcher {
         let refused = |words| HypervisorError::Start { instance, words };
         argv::check(guest, request.boot.as_ref())
             .and_then(|()| network::check_ssh_ports(&guest.nics))
+            .and_then(|()| huge_pages::check(&guest.hv, guest.be.memory_mib()))
             .map_err(refused)?;
         let (mut disks, mut sizes) = (Vec::new(), Vec::new());
         for disk in &guest.disks {
@@ -175,6 +193,8 @@ impl Launcher {
             disks.push(disk_io::resolve(&self.volumes.users, &guest.hv, disk, (address, bytes)).await);
             sizes.push(bytes);
         }
+        // Huge pages are a file too.
+        sizes.extend(guest.hv.hugepages.map(|_| guest.be.memory_mib_max() << 20));
         for path in [&files.pid, &files.console_log] {
             self.volumes.users.make(instance, path)?;
         }
@@ -195,7 +215,8 @@ impl Launcher {
         let log = program_log::create(&files.log);
         let log = log.map_err(|source| file_error("write", &files.log, source))?;
         let (tpm, stdout) = tpm::start(&self.volumes, guest, begin, files, (&mut open, &log))?.unzip();
-        let resources = Resources { files, sockets, disks, taps, kernel, cdroms, vnc, tpm };
+        let passed = self.claim_devices(guest, files).await.map_err(refused)?;
+        let resources = Resources { passed, files, sockets, disks, taps, kernel, cdroms, vnc, tpm };
         let mut spec = GuestSpec { layout: Some(Box::new(layout)), ..guest.clone() };
         let arguments = argv::arguments(&spec, &machine, &resources, begin);
         let groups = if machine.accel == Accel::Kvm { probe::kvm_groups() } else { None };
@@ -213,6 +234,7 @@ impl Launcher {
             files: open,
             log: &log,
             stdout,
+            locks_memory: guest.hv.passes_devices(),
         };
         let process = self.volumes.users.spawn_growable(instance, program);
         Ok((record, process.map_err(|source| HypervisorError::Program { program: PROGRAM, source })?))

@@ -87,6 +87,9 @@ impl LiveMigration for Migrations {
         cancel: &Cancel,
     ) -> Result<MigrationOffer, HypervisorError> {
         let guest = self.guests.require_up(instance)?;
+        if guest.spec().is_some_and(|spec| spec.hv.passes_devices()) {
+            return Err(refused(&guest, "it runs with a passed PCI device; use gnt-instance failover"));
+        }
         self.until_told(instance, cancel, async {
             let client = guest.control().await?;
             Ok(MigrationOffer {

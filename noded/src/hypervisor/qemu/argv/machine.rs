@@ -43,6 +43,12 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         cpu_threads: _,
         // memory.rs
         balloon: _,
+        hugepages: _,
+        mem_path: _,
+        // Resolved into `resources.passed`.
+        pci_devices: _,
+        // Applied to the running process.
+        cpu_mask: _,
         // media.rs
         cdrom_image_path: _,
         cdrom2_image_path: _,

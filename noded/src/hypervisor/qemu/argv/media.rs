@@ -47,7 +47,7 @@ pub(super) fn ide_disks(guest: &GuestSpec) -> usize {
 pub(super) fn add(line: &mut Line, guest: &GuestSpec, resources: &Resources<'_>) {
     let hv = &guest.hv;
     let has = |model| drives(hv).any(|drive| drive.model == model);
-    let has_others = guest.cloud_init.is_some() || super::memory::has_own_balloon(hv);
+    let has_others = guest.cloud_init.is_some() || super::memory::has_own_balloon(hv) || hv.passes_devices();
     if has(CdromType::ScsiCd) || has(CdromType::Paravirtual) || has_others {
         pci::add_media_bridge(line, hv);
     }

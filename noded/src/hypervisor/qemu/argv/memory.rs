@@ -13,8 +13,13 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec) {
     let (mib, ceiling) = (guest.boot_memory_mib(), guest.be.memory_mib_max());
     let room = if ceiling > mib { format!(",slots={DIMM_SLOTS},maxmem={ceiling}M") } else { String::new() };
     line.option("-m", format!("size={mib}M{room}"));
+    if guest.hv.hugepages.is_some() {
+        // The name of the default memory, which Ganeti's `mem_path` keeps too.
+        line.json("-object", &backend(&guest.hv, "pc.ram", mib));
+        line.option("-machine", "memory-backend=pc.ram");
+    }
     for (slot, mib) in guest.dimms().iter().enumerate() {
-        line.json("-object", &backend(&backend_id(slot), *mib));
+        line.json("-object", &backend(&guest.hv, &backend_id(slot), *mib));
         line.json("-device", &dimm(slot));
     }
 }
@@ -28,8 +33,15 @@ pub(in super::super) fn dimm_id(slot: usize) -> String {
 }
 
 /// Describes host memory.
-pub(in super::super) fn backend(id: &str, mib: u64) -> Value {
-    json!({ "qom-type": "memory-backend-ram", "id": id, "size": mib.saturating_mul(MIB) })
+pub(in super::super) fn backend(hv: &HvParams, id: &str, mib: u64) -> Value {
+    let size = mib.saturating_mul(MIB);
+    match hv.hugepages {
+        None => json!({ "qom-type": "memory-backend-ram", "id": id, "size": size }),
+        // The kernel reserves the pages when they are mapped, so a start need not wait until they are cleared.
+        Some(pages) => json!({
+            "qom-type": "memory-backend-memfd", "id": id, "size": size, "hugetlb": true, "hugetlbsize": pages.mib() * MIB,
+        }),
+    }
 }
 
 /// Describes a module. QEMU assigns addresses in order, so a migration's target arrives at the same ones.

@@ -48,6 +48,8 @@ pub(super) struct Resources<'a> {
     /// The paths under which QEMU can open the images of the two CD-ROM drives.
     pub(super) cdroms: [Option<PathBuf>; 2],
     pub(super) vnc: Option<VncPort>,
+    /// The host's addresses of the functions of each passed device.
+    pub(super) passed: Vec<Vec<String>>,
     pub(super) tpm: Option<tpm::TpmSockets>,
 }
 
@@ -107,6 +109,7 @@ pub(super) fn arguments(
     screen::add(&mut line, &guest.hv, resources.vnc);
     media::add(&mut line, guest, resources);
     memory::add_balloon(&mut line, &guest.hv);
+    pci::add_passed(&mut line, &resources.passed, &guest.hv);
     if boot::is_strict(guest) {
         line.option("-boot", "strict=on");
     }

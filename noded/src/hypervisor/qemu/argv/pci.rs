@@ -10,6 +10,7 @@
 //! | 12, 13 | display adapter, agent's serial controller | |
 //! | 16 to 19 | root ports 4 to 31, eight functions each | |
 //! | 20 to 23 | root ports of the [`MediaSlot`]s | |
+//! | 24 | root ports of passed devices, which on `pc` follow the media | |
 //! | from `kvm_pci_reservations` (12 or more) | | [`Slot::Port`] devices |
 //!
 //! Linux enumerates the root bus first, and then the buses behind it in the order of their bridges. Media are behind the
@@ -32,6 +33,8 @@ const MULTIFUNCTION_SLOT_FIRST: u8 = 16;
 const FUNCTIONS_PER_SLOT: u8 = 8;
 const MEDIA_PORT_SLOT_FIRST: u8 = 20;
 const MEDIA_BRIDGE_SLOT: u32 = 4;
+/// On `pc`, the first slot behind the media bridge that passed devices get.
+const PASSED_SLOT: u8 = 24;
 /// In Ganeti's layout, which has its own slots up to 6: see `ganeti.rs`.
 const GANETI_MEDIA_BRIDGE_SLOT: u32 = 10;
 /// The I/O windows that root ports get with OVMF: enough for the most NICs of an instance.
@@ -156,6 +159,26 @@ pub(super) fn add_medium(line: &mut Line, mut device: Value, slot: MediaSlot, hv
         }
     }
     line.json("-device", &device);
+}
+
+/// Adds the host's devices, each with all its functions in one slot.
+pub(super) fn add_passed(line: &mut Line, devices: &[Vec<String>], hv: &HvParams) {
+    for (functions, number) in devices.iter().zip(0..FUNCTIONS_PER_SLOT) {
+        let (bus, slot) = match hv.machine_version.chipset() {
+            Chipset::Pc => ("media".to_owned(), PASSED_SLOT + number),
+            Chipset::Q35 => {
+                let (id, addr) = (format!("passed{number}"), format!("{PASSED_SLOT:02x}.{number}"));
+                let chassis = 2 * PORTS_MAX + number;
+                let port = json!({ "driver": "pcie-root-port", "id": id, "chassis": chassis, "addr": addr, "multifunction": true });
+                line.json("-device", &port);
+                (id, 0)
+            }
+        };
+        for (function, host) in functions.iter().enumerate() {
+            let (addr, several) = (format!("{slot:02x}.{function}"), functions.len() > 1);
+            line.json("-device", &json!({ "driver": "vfio-pci", "host": host, "bus": bus, "addr": addr, "multifunction": several }));
+        }
+    }
 }
 
 /// Places a device in a slot of the root bus.

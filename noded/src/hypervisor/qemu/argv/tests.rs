@@ -51,6 +51,10 @@ fn lines(guest: &GuestSpec, mode: StartMode) -> String {
         nic.params.mode.has_tap().then(|| TapFds { queues: fds(6), vhost })
     };
     let resources = Resources {
+        passed: vec![
+            vec!["0000:01:00.0".to_owned(), "0000:01:00.1".to_owned()];
+            guest.hv.pci_devices.names().len()
+        ],
         tpm: Some(super::tpm::TpmSockets { control: 40, monitor: 41 }),
         files: &GuestFiles::of(Path::new("/state,"), Path::new("/run"), guest.uuid),
         sockets: Sockets {

@@ -21,6 +21,7 @@ use crate::{
             argv::{self, layout},
             balloon, disk_limits, graph,
             guest::Guest,
+            pinning,
             stack::Stack,
         },
     },
@@ -109,7 +110,8 @@ pub(super) async fn reconcile(devices: &Devices<'_>) -> Result<(), HypervisorErr
 /// Applies the limits that QEMU's command line cannot express. It costs a guest without any nothing.
 pub(in super::super) async fn enforce_limits(guest: &Guest, client: &Qmp) -> Result<(), HypervisorError> {
     let Some(spec) = guest.spec() else { return Ok(()) };
-    disk_limits::enforce(guest, client, &spec).await
+    disk_limits::enforce(guest, client, &spec).await?;
+    pinning::enforce(guest, client, &spec.hv.cpu_mask).await
 }
 
 /// Deletes the back ends that have no device, and then removes their devices from the specification.

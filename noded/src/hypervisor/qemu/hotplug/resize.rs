@@ -16,6 +16,7 @@ use crate::{
             agent::Units,
             argv::memory::{backend, backend_id, dimm, dimm_id},
             guest_agents::check_port,
+            huge_pages,
         },
     },
     qmp::command,
@@ -51,8 +52,11 @@ pub(super) async fn add_memory(
     let spec = devices.spec()?;
     let (slot, added_mib) = (spec.dimms().len(), mib - spec.be.memory_mib());
     if added_mib > 0 {
+        huge_pages::check(&spec.hv, added_mib).map_err(HotplugError::NeedsRestart)?;
         devices.save(|spec| Adjustment::Memory(mib).apply(spec))?;
-        devices.ask(command::object_add(backend(&backend_id(slot), added_mib)).awaiting_flush()).await?;
+        devices
+            .ask(command::object_add(backend(&spec.hv, &backend_id(slot), added_mib)).awaiting_flush())
+            .await?;
         devices.ask(command::device_add(dimm(slot)).awaiting_flush()).await?;
     }
     confirm(devices, Units::Memory, (added_mib > 0).then(|| dimm_id(slot)).as_slice(), cancel).await
