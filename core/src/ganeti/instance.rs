@@ -216,7 +216,7 @@ impl GanetiConfig {
         .assess("-O ", found);
         if own.be.get("minmem") != own.be.get("maxmem") {
             found.note(
-                "minmem has no effect, because Muster does not balloon guests",
+                "Muster does not balloon guests to make room: minmem only bounds --runtime-memory",
                 "leave room for maxmem on its nodes",
             );
         }

@@ -7,6 +7,7 @@ mod assessment;
 mod cluster;
 mod config;
 mod disks;
+mod extra;
 mod guest;
 mod instance;
 mod networks;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Assessment, config::Values};
+use super::{Assessment, config::Values, extra};
 use crate::params::{
     CdromType, Chipset, DiskType, HvParams, MachineLayout, Overrides, ParamChange, ParamSet, ParamValue,
     RESET, Support,
@@ -13,6 +13,9 @@ use crate::params::{
 
 /// The limits that Ganeti has unless a site changes them. With these, a busy guest never finishes migrating.
 const MIGRATION_DEFAULTS: [(&str, &str); 2] = [("migration_bandwidth", "32"), ("migration_downtime", "30")];
+
+/// The values that dedicate nothing to a guest.
+const UNSET: [(&str, &str); 2] = [("cpu_mask", "all"), ("mem_path", "")];
 
 pub(crate) type Texts = BTreeMap<String, String>;
 
@@ -104,14 +107,13 @@ pub(super) fn hypervisor(mut values: Texts) -> Translated<HvParams> {
                 && name != "vnc_bind_address"
                 && value("vnc_bind_address").is_empty())
             || (name == "kvm_path" && own.ends_with("/qemu-system-x86_64"));
-        !is_unused && !MIGRATION_DEFAULTS.contains(&(name, own))
+        !is_unused && !MIGRATION_DEFAULTS.contains(&(name, own)) && !UNSET.contains(&(name, own))
     });
-    // The arguments may hold secrets.
     if values.remove("kvm_extra").is_some_and(|extra| HvParams::canonical("kvm_extra", &extra).is_err()) {
-        let why = "kvm_extra has other QEMU arguments than -device virtio-rng-pci".to_owned();
+        let why = extra::obstacle(value("kvm_extra")).to_owned();
         omit("kvm_extra", Omission::Unsupported { why, instead: "" });
     }
-    // So may a URL.
+    // A URL may hold secrets.
     for name in
         ["cdrom_image_path", "cdrom2_image_path"].into_iter().filter(|name| value(name).contains("://"))
     {
@@ -132,6 +134,10 @@ pub(super) fn hypervisor(mut values: Texts) -> Translated<HvParams> {
 
 /// Translates the effective hypervisor parameters of an instance into those that give it the same machine.
 pub(crate) fn of_instance(mut values: Texts) -> Translated<HvParams> {
+    let (passed, rest) = extra::take_passed(values.get("kvm_extra").map_or("", String::as_str));
+    if !passed.is_empty() {
+        values.extend([("pci_devices".to_owned(), passed.join(":")), ("kvm_extra".to_owned(), rest)]);
+    }
     pin_machine(&mut values);
     let Translated { accepted, omitted } = hypervisor(values);
     let accepted = accepted.without(|name| HvParams::def(name).is_some_and(|def| def.is_cluster_only));
@@ -154,6 +160,18 @@ pub(super) fn machine(values: Texts, found: &mut Assessment) -> Overrides<HvPara
         found.refuse(
             format!("machine_version={} is not a pc type", hv.machine_version.as_str()),
             "move it with an export and an import",
+        );
+    }
+    if hv.locks_memory() {
+        found.reboot(
+            "it has huge pages or passed devices, which two processes cannot share",
+            "import it with a reboot",
+        );
+    }
+    for name in hv.pci_devices.names() {
+        found.note(
+            format!("a device of kvm_extra gets the name {name}, and a new address in the guest"),
+            "first map that name under pci_devices in its node's noded.toml",
         );
     }
     if hv.disk_type == DiskType::Ide {
@@ -179,6 +197,11 @@ fn respell(values: &mut Texts) {
         (value("disk_aio") == "native", "disk_cache", "none"),
         (value("disk_discard") == "default", "disk_discard", "ignore"),
         (value("vhost_net") == "False", "virtio_net_queues", "1"),
+        (
+            ["/dev/hugepages/", "/hugepages", "/mnt/hugepages"].contains(&value("mem_path")),
+            "mem_path",
+            "/dev/hugepages",
+        ),
     ] {
         if applies {
             values.insert(name.to_owned(), meaning.to_owned());
