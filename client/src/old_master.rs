@@ -80,7 +80,9 @@ fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
             | Operation::TokenAdd(_)
             | Operation::OidcSet(_),
         ) => Some("projects and users"),
-        Some(Operation::InstanceModify(op)) => op.notes.as_ref().map(|_| "notes"),
+        Some(Operation::InstanceModify(op)) => {
+            op.notes.as_ref().map(|_| "notes").or(op.runtime_memory_mib.map(|_| "runtime_memory_mib"))
+        }
         Some(Operation::BackupRemove(op)) => op.uuid.as_ref().map(|_| "uuid"),
         Some(Operation::NetworkAdd(op)) => op.spoof_filter.then_some("spoof_filter"),
         Some(Operation::NetworkModify(op)) => op.spoof_filter.map(|_| "spoof_filter"),

@@ -10574,6 +10574,9 @@ pub struct InstanceModify {
     /// Replaces its notes: plain text of at most 4,096 bytes. An empty text removes them.
     #[prost(string, optional, tag = "53")]
     pub notes: ::core::option::Option<::prost::alloc::string::String>,
+    /// Sets the balloon of the running guest so that it keeps this much memory, from minmem to maxmem.
+    #[prost(uint64, optional, tag = "54")]
+    pub runtime_memory_mib: ::core::option::Option<u64>,
 }
 /// OP_INSTANCE_FAILOVER.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -128,7 +128,7 @@ pub(crate) struct NewInstance {
 #[derive(Debug, Clone, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
     ["memory", "vcpus", "ip", "network", "be", "hv", "os_params", "disks", "nics", "os", "disk_template", "pool", "offline", "online",
-        "os_parameters_private", "project", "notes"]
+        "os_parameters_private", "project", "notes", "runtime_memory"]
 ).args(CloudInitFlags::IDS))]
 pub(crate) struct InstanceChanges {
     /// The instances, one job each; a change of disks or NICs takes one instance
@@ -153,6 +153,9 @@ pub(crate) struct InstanceChanges {
     /// Replace its notes, which may have several lines; an empty text removes them
     #[arg(long, value_name = "TEXT")]
     pub(crate) notes: Option<String>,
+    /// Have the running guest's balloon leave it this much memory, from minmem to maxmem
+    #[arg(long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
+    pub(crate) runtime_memory: Option<u64>,
     /// Move all disks to this storage pool, also while the instance runs
     #[arg(long, value_parser = values::pool)]
     pub(crate) pool: Option<PoolName>,
@@ -171,13 +174,13 @@ pub(crate) struct InstanceChanges {
     /// Remove the offline mark; the instance stays down
     #[arg(long)]
     pub(crate) online: bool,
-    /// Fail unless the running guest gets every change of its disks and NICs at once
+    /// Fail unless the running guest gets every change of its disks and NICs at once, and of a size that has a ceiling
     #[arg(long, group = "hotplug_mode")]
     pub(crate) hotplug: bool,
     /// Apply changes of disks and NICs at once where possible; the default, except with -i and --network
     #[arg(long, group = "hotplug_mode")]
     pub(crate) hotplug_if_possible: bool,
-    /// Leave changes of disks and NICs until the next start
+    /// Leave changes of disks, NICs, memory and vCPUs until the next start
     #[arg(long, group = "hotplug_mode")]
     pub(crate) no_hotplug: bool,
     /// Do not ask on a terminal before a disk is removed

@@ -74,11 +74,6 @@ pub(super) const HINTS: &[Hint] = &[
         &["-c", "--communication"],
         "instance communication is not supported; `--user-data FILE` passes data to cloud-init",
     ),
-    (
-        &["instance modify"],
-        &["--runtime-memory"],
-        "guests have no balloon device yet; `-B memory=2G` takes effect at the next start",
-    ),
     (&["instance modify"], &["--new-primary"], "`gnt-instance move -n node2 web1` changes the primary node"),
     (POWER, &["--no-remember"], "Muster always records the requested state; omit this flag"),
     (

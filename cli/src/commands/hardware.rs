@@ -185,8 +185,8 @@ fn nic_changes(given: &InstanceChanges) -> Result<Vec<DeviceChange<NicSettings>>
 
 /// Chooses when a running guest gets the changes of its devices. Where the choice has no effect it is the default, which a
 /// master of release 0.1.0 accepts.
-fn hotplug(given: &InstanceChanges) -> Hotplug {
-    let has_devices = !given.disks.is_empty() || !given.nics.is_empty();
+fn hotplug(given: &InstanceChanges, resizes: bool) -> Hotplug {
+    let has_devices = resizes || !given.disks.is_empty() || !given.nics.is_empty();
     // Scripts rely on these waiting for the next start, as they did in release 0.1.0.
     let has_shorthand = first_nic(&given.parameters) != NicSettings::default();
     let changes_nic = given.nics.iter().any(|change| matches!(change, DeviceChange::Modify { .. }));
@@ -208,12 +208,14 @@ pub(super) fn modify(given: InstanceChanges) -> Result<Vec<InstanceModify>, Fail
     warn_of_conflicts_check(given.parameters.conflicts);
     // Not in clap, whose error would print the refused control characters.
     let notes = given.notes.as_deref().map(Notes::parse).transpose();
+    let be = backend(&given.parameters.be, given.parameters.memory, given.parameters.vcpus)?;
     let change = InstanceModify {
         notes: notes.map_err(|why| Failure::Usage(format!("invalid --notes: {why}")))?,
         nics: nic_changes(&given)?,
-        hotplug: hotplug(&given),
+        hotplug: hotplug(&given, be.get("maxmem").or(be.get("vcpus")).is_some()),
+        runtime_memory_mib: given.runtime_memory,
         hv: merged(&given.parameters.hv.hv)?,
-        be: backend(&given.parameters.be, given.parameters.memory, given.parameters.vcpus)?,
+        be,
         os_params: merged(&given.parameters.os.os_params)?,
         os_params_private: merged(&given.parameters.private.os_parameters_private)?,
         cloud_init: cloud_init::change(&given.parameters.seed)?,

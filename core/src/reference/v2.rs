@@ -101,7 +101,7 @@ pub(super) const MEANINGS: &[(&str, &str)] = &[
     ("OP_TARGET", "the object that the operation acts on; POST_OP_TARGET is its name afterwards"),
     ("REBOOT_TYPE", "soft, hard or full"),
     ("REMOVE_INSTANCE", "False: an export does not remove the instance"),
-    ("RUNTIME_MEMORY", "empty: a memory change takes effect at the guest's next start"),
+    ("RUNTIME_MEMORY", "the MiB of --runtime-memory, or empty"),
     ("SHUTDOWN_TIMEOUT", "seconds that the guest has to shut down"),
     ("SRC_IMAGE", "for an import: the disk image files in the export, separated by spaces"),
     ("SRC_IMAGES", "the same as SRC_IMAGE"),

@@ -40,6 +40,7 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         "InstanceAdd.project",
         "InstanceModify.notes",
         "InstanceModify.project",
+        "InstanceModify.runtime_memory_mib",
         "NetworkAdd.spoof_filter",
         "NetworkModify.spoof_filter",
         "OsAdd.source_sha256",

@@ -30,6 +30,10 @@ impl Adjustments {
             all.limit_disks(op, cluster, before, after);
             all.resize(op, cluster, before, after);
         }
+        if let Some(mib) = op.runtime_memory_mib {
+            check_runtime_memory(cluster, after, mib)?;
+            all.steps.push((Adjustment::Balloon(mib), true));
+        }
         match lookup::node_online(cluster, &before.primary) {
             Err(why) if op.hotplug == Hotplug::Required && !all.steps.is_empty() => return Err(why),
             Err(_) => all.steps.clear(),
@@ -78,11 +82,30 @@ impl Adjustments {
     pub(super) fn plan(&self, plan: Plan, instance: &Instance) -> Plan {
         self.steps.iter().fold(plan, |plan, (adjustment, is_required)| {
             let name = &instance.name;
-            let advice =
-                format!("the change takes effect at the next start (gnt-instance reboot -t full {name})");
+            let advice = match adjustment {
+                Adjustment::Balloon(_) => "any other change of this job is saved".to_owned(),
+                Adjustment::DiskLimits { .. } | Adjustment::Vcpus(_) | Adjustment::Memory(_) => {
+                    format!("the change takes effect at the next start (gnt-instance reboot -t full {name})")
+                }
+            };
             let call =
                 plan_parts::hotplug(instance, HotplugChange::Adjust { adjustment: adjustment.clone() });
             if *is_required { plan.kept(call, advice) } else { plan.attempt(call, advice) }
         })
     }
+}
+
+fn check_runtime_memory(cluster: &Cluster, instance: &Instance, mib: u64) -> Result<(), Refusal> {
+    if !instance.up {
+        return Err(Refusal::wrong_state(format!("{} is down, so it has no runtime memory", instance.name)));
+    }
+    lookup::node_online(cluster, &instance.primary)?;
+    let be = cluster.be_of(instance);
+    let (least, most) = (be.minmem_mib(), be.memory_mib());
+    if !(least..=most).contains(&mib) {
+        return Err(Refusal::invalid(format!(
+            "the runtime memory must be from minmem={least} to maxmem={most}, not {mib}M"
+        )));
+    }
+    Ok(())
 }

@@ -90,6 +90,9 @@ pub struct InstanceModify {
     /// Replaces its notes; empty ones remove them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<Notes>,
+    /// The memory that the balloon is to leave the running guest. It is not stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runtime_memory_mib: Option<u64>,
 }
 
 impl InstanceModify {
@@ -111,6 +114,7 @@ impl InstanceModify {
             pool: None,
             project: None,
             notes: None,
+            runtime_memory_mib: None,
             secondary: None,
             no_wait_for_sync: false,
             offline: None,
@@ -142,7 +146,10 @@ impl InstanceModify {
     fn is_empty(&self) -> bool {
         let no_devices = self.disks.is_empty() && self.nics.is_empty() && !conversion::is_requested(self);
         let no_params = self.hv.is_empty() && self.be.is_empty() && !self.changes_os_params();
-        let no_settings = self.os.is_none() && self.offline.is_none() && self.project.is_none();
+        let no_settings = self.os.is_none()
+            && self.offline.is_none()
+            && self.project.is_none()
+            && self.runtime_memory_mib.is_none();
         no_devices && no_params && no_settings && self.cloud_init.is_empty() && self.notes.is_none()
     }
 
@@ -309,6 +316,7 @@ impl Operation for InstanceModify {
             "no_wait_for_sync",
             "hotplug",
             "notes",
+            "runtime_memory_mib",
         ]),
         command: "gnt-instance modify",
         hooks1: Some(HookRow::both("instance-modify", "OP_INSTANCE_SET_PARMS", hooks::INSTANCE_NODES)),
@@ -431,8 +439,9 @@ impl Operation for InstanceModify {
             }
             HooksVersion::V2 => {
                 let template = self.template.map_or("", DiskTemplate::ganeti_name);
+                let runtime = self.runtime_memory_mib.map(|mib| mib.to_string()).unwrap_or_default();
                 // What is asked for stands in both phases: a script that limits memory could not see it before otherwise.
-                let own = Env::new().set("NEW_DISK_TEMPLATE", template).set("RUNTIME_MEMORY", "");
+                let own = Env::new().set("NEW_DISK_TEMPLATE", template).set("RUNTIME_MEMORY", runtime);
                 Hooks::instance(given, after).with(own)
             }
         };
@@ -473,7 +482,11 @@ impl Operation for InstanceModify {
             web.params.be = examples::overrides("memory=256,memory_ceiling=2G,vcpus_ceiling=8");
             web.params.hv = examples::overrides("balloon");
         });
-        let grown = InstanceModify { be: examples::params("maxmem=1024,vcpus=4"), ..new("web1") };
+        let grown = InstanceModify {
+            be: examples::params("maxmem=1024,vcpus=4"),
+            runtime_memory_mib: Some(512),
+            ..new("web1")
+        };
         let all = [
             (examples::cluster(), InstanceModify { be: examples::params("maxmem=1024"), ..new("web1") }),
             (examples::cluster(), address),

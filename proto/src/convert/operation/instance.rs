@@ -266,6 +266,7 @@ impl Message for InstanceModify {
             no_wait_for_sync: wire.no_wait_for_sync,
             offline: wire.offline,
             notes: wire.notes.as_deref().map(Notes::parse).transpose().map_err(WireError::Notes)?,
+            runtime_memory_mib: wire.runtime_memory_mib,
             hotplug: Field::read("hotplug", wire.hotplug)?,
             expected_networks: Vec::new(),
             placement: Field::read("placement", wire.placement)?,
@@ -298,6 +299,7 @@ impl Message for InstanceModify {
             no_wait_for_sync: op.no_wait_for_sync,
             offline: op.offline,
             notes: op.notes.map(|notes| notes.as_str().to_owned()),
+            runtime_memory_mib: op.runtime_memory_mib,
             hotplug: op.hotplug.write(),
             placement: op.placement.write(),
         }

@@ -55,6 +55,7 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
         be_params: settings::take::<BeParams>(params, "beparams")?,
         os_params: settings::take::<OsParams>(params, "osparams")?,
         os_params_private: settings::take::<PrivateOsParams>(params, "osparams_private")?,
+        runtime_memory_mib: params.number("runtime_mem", 1..=muster_core::amounts::MEMORY_MIB_MAX)?,
         force_variant: params.is_on("force_variant")?,
         ignore_ipolicy: params.is_on("ignore_ipolicy")?,
         disk_template: template.map(|template| template.as_str().to_owned()),
@@ -66,7 +67,7 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
         ..InstanceModify::default()
     };
     // A master of release 0.1.0 refuses the field.
-    if !change.disks.is_empty() || !change.nics.is_empty() {
+    if !change.disks.is_empty() || !change.nics.is_empty() || !change.be_params.is_empty() {
         hotplug.as_str().clone_into(&mut change.hotplug);
     }
     Ok(Operation::InstanceModify(change))
