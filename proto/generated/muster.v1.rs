@@ -10389,6 +10389,9 @@ pub struct CloneSource {
     pub omit_ip: bool,
     #[prost(bool, tag = "5")]
     pub omit_tags: bool,
+    /// Copies the state of the source's TPM. By default the clone gets a new one.
+    #[prost(bool, tag = "6")]
+    pub keep_tpm: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImportSource {

@@ -89,6 +89,9 @@ pub(crate) enum InstanceOperation {
         /// Copy this snapshot of the source instead
         #[arg(long, value_name = "SNAPSHOT", value_parser = super::snapshot::name)]
         snapshot: Option<SnapshotName>,
+        /// Copy the source's TPM with its keys, instead of creating a new one
+        #[arg(long)]
+        keep_tpm: bool,
         /// Do not copy the source's tags
         #[arg(long, conflicts_with = "tags")]
         no_tags: bool,

@@ -100,9 +100,10 @@ fn next(target: &Option<NodeName>) -> String {
 
 fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
     Ok(match verb {
-        InstanceOperation::Clone { source, new, snapshot, no_tags, operation } => {
+        InstanceOperation::Clone { source, new, snapshot, keep_tpm, no_tags, operation } => {
             let mut source = CloneSource::new(source, snapshot, new.disk_template.is_none());
             source.omitted.tags = no_tags;
+            source.keep_tpm = keep_tpm;
             OperationBatch::one(hardware::clone(*new, source)?, operation)
         }
         InstanceOperation::Add { new, os, no_install, secret, operation } => {

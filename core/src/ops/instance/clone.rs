@@ -36,6 +36,9 @@ pub struct CloneSource {
     /// Whether the user named no template, so that the clone gets the source's template and pools.
     pub keeps_storage: bool,
     pub omitted: Omitted,
+    /// Copies the state of the source's TPM. By default the clone gets a new one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_tpm: bool,
     /// The networks of the source at submission. Locks are taken before it is read, so they come from here.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expected_networks: Vec<NetworkName>,
@@ -55,7 +58,7 @@ pub(super) struct Original {
 impl CloneSource {
     pub fn new(instance: InstanceName, snapshot: Option<SnapshotName>, keeps_storage: bool) -> Self {
         let (omitted, expected_networks) = Default::default();
-        CloneSource { instance, snapshot, keeps_storage, omitted, expected_networks }
+        CloneSource { instance, snapshot, keeps_storage, omitted, keep_tpm: false, expected_networks }
     }
 
     /// Adds the locks on the source, and on its networks and the `requested` ones.
@@ -85,8 +88,8 @@ impl CloneSource {
             saved: describe(cluster, instance, snapshot.map(|it| &**it)),
         };
         // A TPM's keys identify one machine.
-        original.disks.retain(|(_, disk)| disk.slot != Slot::Tpm);
-        original.saved.disks.retain(|disk| disk.slot != Slot::Tpm);
+        original.disks.retain(|(_, disk)| self.keep_tpm || disk.slot != Slot::Tpm);
+        original.saved.disks.retain(|disk| self.keep_tpm || disk.slot != Slot::Tpm);
         Ok(original)
     }
 
@@ -232,6 +235,15 @@ impl Original {
 
     /// Creates all volumes of the clone, and fills those on its primary node with the source's data.
     pub(super) fn plan_disks(&self, mut plan: Plan, cluster: &Cluster, clone: &Instance) -> Plan {
+        let is_tpm = |disk: &Disk| disk.slot == Slot::Tpm;
+        if [&self.instance, clone].iter().all(|it| it.disks.iter().any(is_tpm))
+            && !self.disks.iter().any(|(_, it)| is_tpm(it))
+        {
+            let (name, source) = (&clone.name, &self.instance.name);
+            plan.warnings.push(format!(
+                "{name} gets a new TPM, which cannot unlock what {source} has sealed; --keep-tpm copies it"
+            ));
+        }
         let new =
             |old: &Disk| clone.disks.iter().find(|it| it.slot == old.slot).expect("disks keep their slots");
         let is_beside = |(node, old): &(NodeName, Disk)| {

@@ -68,7 +68,7 @@ fn clone_source(wire: v1::CloneSource, keeps_storage: bool) -> Result<CloneSourc
     let instance = Field::read("clone_of.instance", wire.instance)?;
     let source = CloneSource::new(instance, Field::read("clone_of.snapshot", wire.snapshot)?, keeps_storage);
     let omitted = Omitted { network: wire.omit_network, ip: wire.omit_ip, tags: wire.omit_tags };
-    Ok(CloneSource { omitted, ..source })
+    Ok(CloneSource { omitted, keep_tpm: wire.keep_tpm, ..source })
 }
 
 fn import_source(wire: v1::ImportSource) -> Result<ImportSource, WireError> {
@@ -190,6 +190,7 @@ impl Message for InstanceAdd {
             clone_of: op.clone_of.map(|source| v1::CloneSource {
                 instance: source.instance.write(),
                 snapshot: source.snapshot.write(),
+                keep_tpm: source.keep_tpm,
                 omit_network: source.omitted.network,
                 omit_ip: source.omitted.ip,
                 omit_tags: source.omitted.tags,

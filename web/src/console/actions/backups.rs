@@ -75,6 +75,7 @@ pub(crate) const CLONE: Action = Action {
     fields: &[
         required("name", "Name of the new instance", "", Kind::Text),
         optional("snapshot", "Snapshot", "Leave empty to copy the instance as it is now", Kind::Text),
+        optional("keep_tpm", "Copy its TPM with the keys, instead of creating a new one", "", Kind::Switch),
         PRIMARY,
     ],
     operation: |instance, form| {
@@ -84,6 +85,7 @@ pub(crate) const CLONE: Action = Action {
             clone_of: Some(v1::CloneSource {
                 instance,
                 snapshot: form.text("snapshot"),
+                keep_tpm: form.switch("keep_tpm"),
                 ..Default::default()
             }),
             ..Default::default()
