@@ -12,6 +12,7 @@ mod main_pools;
 mod node_mode;
 mod policy;
 mod projects;
+mod releases;
 mod roll;
 mod snapshot;
 mod transition;

@@ -3,10 +3,11 @@
 use muster_core::{
     calls::{Call, MasterCall},
     edit::Edit,
-    model::Cluster,
+    model::{Cluster, Instance},
     names::NodeName,
     ops::{Plan, Step, StepKind},
     params::{OnFailure, resolve},
+    spec::GuestSpec,
 };
 use muster_proto::convert::protocol2::{unsupported_call, unsupported_image};
 use tonic::Status;
@@ -72,6 +73,56 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, plans: &[&P
         handle.nodes.refresh_live(std::slice::from_ref(node)).await;
         if let Some(info) = outdated(handle, node) {
             return Err(super::hosts::unavailable(node, info.needs_upgrade(node, &what)));
+        }
+    }
+    Ok(())
+}
+
+/// Names what an edit newly asks of a node that only 0.3.0 has.
+fn new_demand(cluster: &Cluster, edit: &Edit, node: &NodeName) -> Option<String> {
+    if let Edit::DefaultsSet { defaults } = edit {
+        return defaults.new_in_0_3_0().filter(|_| cluster.defaults.new_in_0_3_0().is_none());
+    }
+    let Edit::InstancePut { instance } = edit else { return None };
+    let demand = |it: &Instance| {
+        let is_primary = it.primary == *node;
+        let what = (is_primary || it.secondaries().contains(node))
+            .then(|| GuestSpec::of(cluster, it).new_in_0_3_0());
+        Some((is_primary, what??))
+    };
+    let (is_primary, what) = demand(instance)?;
+    let before = cluster.instances.get(&instance.name).and_then(demand);
+    before.is_none_or(|(was_primary, _)| is_primary && !was_primary).then_some(what)
+}
+
+/// Refuses parameters with which an older node could not start a guest. A failover would otherwise be the first to notice.
+pub(super) async fn check_parameters(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    plans: &[&Plan],
+) -> Result<(), Status> {
+    let older = |node: &NodeName| {
+        let (state, _) = handle.nodes.state(node)?;
+        (!state.hooks_only && muster_host::is_older_release(&state.version, "0.3.0"))
+            .then(|| state.version.clone())
+    };
+    for edit in plans.iter().flat_map(|plan| &plan.edits) {
+        let nodes = if let Edit::InstancePut { instance } = edit {
+            [vec![instance.primary.clone()], instance.secondaries()].concat()
+        } else if let Edit::DefaultsSet { .. } = edit {
+            cluster.nodes.keys().cloned().collect()
+        } else {
+            continue;
+        };
+        for node in nodes {
+            let Some(what) = older(&node).and_then(|_| new_demand(cluster, edit, &node)) else { continue };
+            // Its daemon may have been replaced a moment ago.
+            handle.nodes.refresh_live(std::slice::from_ref(&node)).await;
+            if let Some(release) = older(&node) {
+                let why =
+                    format!("{node} runs Muster {release}, which does not support {what}: upgrade it first");
+                return Err(super::hosts::unavailable(&node, why));
+            }
         }
     }
     Ok(())

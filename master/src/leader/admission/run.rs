@@ -45,6 +45,7 @@ pub(crate) async fn admit(term: &LeaderState, op: &mut Op) -> Result<Findings, S
     stray_guest::check(handle, &subject).await?;
     hosts::check_shared_dir(handle, &cluster, &plans).await?;
     protocol::check(handle, &cluster, &plans).await?;
+    protocol::check_parameters(handle, &cluster, &plans).await?;
     let mut findings = gather(term, &subject).await?;
     for some in children.chunks(CHILDREN_AT_ONCE) {
         let found =

@@ -32,6 +32,12 @@ fn an_old_node_works_under_a_new_master(cluster: &Cluster) {
         findings.contains("node2: ENODEVERSION: muster-noded runs version 0.2.0")
             && findings.contains("until muster-masterd is upgraded")
     });
+    for (line, what) in [
+        ("instance add -t mirror -n node3:node2 -s 16M -o tiny -H tpm=true web2", "a TPM"),
+        ("cluster modify -H balloon=true", "balloon=True"),
+    ] {
+        cluster.gnt(line).exits(1).says(&["node2 runs Muster 0.2.0", what]);
+    }
     for line in [
         "instance add -t mirror -n node3:node2 -s 16M -m 96M -o tiny --no-start web2",
         "instance failover -f web2",
