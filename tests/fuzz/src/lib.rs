@@ -14,6 +14,7 @@ mod ganeti;
 mod ganeti_exports;
 mod group;
 mod guest_input;
+mod guest_stores;
 mod hosts;
 mod image_archives;
 mod image_formats;
@@ -61,7 +62,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 31] = [
+pub const TARGETS: [Target; 32] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "ganeti", read: ganeti::read, seeds: ganeti::seeds },
@@ -71,6 +72,7 @@ pub const TARGETS: [Target; 31] = [
     Target { name: "ganeti-exports", read: ganeti_exports::read, seeds: ganeti_exports::seeds },
     Target { name: "group", read: group::read, seeds: group::seeds },
     Target { name: "guest-input", read: guest_input::read, seeds: guest_input::seeds },
+    Target { name: "guest-stores", read: guest_stores::read, seeds: guest_stores::seeds },
     Target { name: "hosts", read: hosts::read, seeds: hosts::seeds },
     Target { name: "image-archives", read: image_archives::read, seeds: image_archives::seeds },
     Target { name: "image-formats", read: image_formats::read, seeds: image_formats::seeds },
