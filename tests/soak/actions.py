@@ -4,6 +4,7 @@ To add an action, write a function with `@ACTIONS.entry`. It gets the instance, 
 master's description of it. Set `may_boot` before a job that may stop the guest.
 """
 
+import tpm
 import writer
 from cluster import FALLIBLE, PROJECTS
 from context import other_node
@@ -46,6 +47,8 @@ async def create(soak, name=None, template=None):
     soak.cluster.define_os(f"writer{tag}", writer.installation(tag, disks))
     options = f"{placement(random, template)} -H machine_version={machine} -m 16 --no-nics -o writer{tag}"
     options += "".join(f" --disk {index}:size={writer.DISK_MIB}M" for index in range(disks))
+    options += " -H tpm=true,accel=tcg" if tpm.is_used(tag) else ""
+    options += " -B memory_ceiling=1G,vcpus_ceiling=2 -H balloon=true" if tag % 3 == 0 else ""
     if "mirror" in options and len(soak.cluster.masters) > 1 and random.random() < 0.7:
         options += " -B on_failure=recover"
     if await soak.jobs.run(f"instance add {options} --no-start {name}"):
@@ -218,7 +221,7 @@ async def clone(soak, instance, _info):
     saved = random.choice([None, None, *instance.snapshots])
     content = instance.snapshots.get(saved, instance.content)
     flags = random.choice(["", placement(random)]) + (f" --snapshot {saved}" if saved else "")
-    if await soak.jobs.run(f"instance clone {flags} --no-start {instance.name} {name}"):
+    if await soak.jobs.run(f"instance clone {flags} --keep-tpm --no-start {instance.name} {name}"):
         await register(soak, name, content)
         await remove(soak, instance)
 
@@ -262,3 +265,10 @@ async def change_project(soak, instance, _info):
         if await soak.jobs.run(removal, team=owner):
             raise Finding(f"the protected instance {instance.name} was removed")
         await soak.jobs.run(f"instance modify -B protected=false {instance.name}", team=owner)
+
+
+@ACTIONS.entry(1)
+async def adjust(soak, instance, _info):
+    """Limits a disk, or adds memory and a vCPU, which the guest ignores and later migrations must carry."""
+    changes = ["--disk 0:iops_limit=20", "--disk 0:iops_limit=0,bandwidth_limit=1", "-B maxmem=144", "-B vcpus=2"]
+    await soak.jobs.run(f"instance modify {instance.random.choice(changes)} {instance.name}")

@@ -4,6 +4,7 @@ import string
 from pathlib import Path
 
 from cluster import execute
+from model import volumes
 from report import eventually
 
 # How long the master's records may lag behind a mirror, or a file behind its pruning. Seconds are normal.
@@ -11,16 +12,16 @@ LAG_S = 60
 
 
 def disk_defects(soak, content, info):
-    if len(info["disks"]) != len(content.sizes_mib):
-        yield f"{info['name']} has {len(info['disks'])} disks instead of {len(content.sizes_mib)}"
-    for index, disk in enumerate(info["disks"]):
+    if len(volumes(info)) != content.volumes:
+        yield f"{info['name']} has {len(volumes(info))} volumes instead of {content.volumes}"
+    for index, disk in enumerate(volumes(info)):
         soak.report.count("images compared", "disks")
         if defect := content.defect(soak.cluster.volume(info["pnode"], disk["pool"], disk["uuid"]), index):
             yield f"disk {index} of {info['name']} on {info['pnode']} {defect}"
 
 
 def replica_defects(soak, content, info):
-    for index, disk in enumerate(info["disks"]):
+    for index, disk in enumerate(volumes(info)):
         for replica in disk["mirrors"]:
             if replica["state"] == "consistent":
                 soak.report.count("images compared", "replicas")
@@ -43,7 +44,7 @@ async def snapshot_defects(soak):
     for instance in soak.model.instances.values():
         for name, content in instance.snapshots.items():
             row = listed.pop(name, None)
-            if not row or len(row["volumes"]) != len(content.sizes_mib):
+            if not row or len(row["volumes"]) != content.volumes:
                 yield f"snapshot {name} of {instance.name} is listed as {row}"
                 continue
             for index, volume in enumerate(row["volumes"]):
@@ -70,7 +71,7 @@ async def backup_defects(soak):
     for uuid, backup in soak.model.backups.items():
         title = f"backup {uuid} of {backup.name} (tag {backup.content.tag}) on {backup.node}"
         if uuid in listed:
-            for index in range(len(backup.content.sizes_mib)):
+            for index in range(backup.content.volumes):
                 if defect := await backup_defect(soak, backup.content, listed[uuid], index):
                     yield f"disk {index} of {title} {defect}"
         elif not backup.is_expired:

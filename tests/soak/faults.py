@@ -7,6 +7,7 @@ import signal
 import checks
 from cluster import FALLIBLE
 from deck import Table
+from model import volumes
 from processes import Guest, Process, ReplicaServer
 from report import eventually
 
@@ -74,7 +75,7 @@ async def fail_over_from(soak, node):
 
 
 def replica_servers(soak, info):
-    replicas = {replica["uuid"] for disk in info["disks"] for replica in disk["mirrors"]}
+    replicas = {replica["uuid"] for disk in volumes(info) for replica in disk["mirrors"]}
     servers = soak.processes.find(ReplicaServer)
     return [server for server in servers if server.uuid in replicas] or servers[:1]
 

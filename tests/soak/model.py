@@ -2,8 +2,14 @@
 
 import dataclasses
 
+import tpm
 import writer
 from report import Finding
+
+
+def volumes(info):
+    """Lists the disks in the master's description of an instance, and the volume of its TPM."""
+    return [*info["disks"], *filter(None, [info["tpm_store"]])]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -16,9 +22,16 @@ class Content:
     sizes_mib: tuple
     last: int = 0
 
+    @property
+    def volumes(self):
+        """The number of its volumes. That of a TPM follows the disks."""
+        return len(self.sizes_mib) + tpm.is_used(self.tag)
+
     def defect(self, path, index):
         """Says why a file is no good copy of a disk, or returns None."""
         try:
+            if len(self.sizes_mib) <= index < self.volumes:
+                return tpm.defect(path, self.last)
             image = writer.Image(path)
         except FileNotFoundError:
             return "is missing"

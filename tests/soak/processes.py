@@ -9,6 +9,7 @@ import signal
 import socket
 from pathlib import Path
 
+import tpm
 import writer
 from report import Finding
 
@@ -142,6 +143,8 @@ class Processes:
         for number, tag in writer.acknowledgements(lines):
             instance.acknowledge(number, tag, guest.node)
             self.report.count("acknowledged writes", guest.node)
+        if tpm.LOST in lines:
+            raise Finding(f"{self.describe(guest)} has booted with a TPM that is older than its disk")
         if writer.BOOTED in lines and not instance.may_boot:
             raise Finding(f"{self.describe(guest)} has booted, although nothing was meant to stop it")
 

@@ -6,6 +6,7 @@ import actions
 import checks
 import faults
 from context import other_node
+from model import volumes
 from report import Finding
 
 
@@ -25,7 +26,7 @@ async def vacate(soak, node):
 
 
 def has_good_replicas(soak, instance, info):
-    is_consistent = all(any(replica["state"] == "consistent" for replica in disk["mirrors"]) for disk in info["disks"])
+    is_consistent = all(any(replica["state"] == "consistent" for replica in disk["mirrors"]) for disk in volumes(info))
     return is_consistent and not any(checks.replica_defects(soak, instance.content, info))
 
 
@@ -62,7 +63,7 @@ async def rebuild(soak):
     """Replaces the missing side of each mirror."""
     for uuid, info in (await soak.cluster.instances()).items():
         instance, sides = soak.model.instances[uuid], set()
-        for index, disk in enumerate(info["disks"]):
+        for index, disk in enumerate(volumes(info)):
             own = soak.cluster.volume(info["pnode"], disk["pool"], disk["uuid"])
             replicas = [soak.cluster.volume(copy["node"], disk["pool"], copy["uuid"]) for copy in disk["mirrors"]]
             if all(instance.content.defect(path, index) for path in [own, *replicas]):

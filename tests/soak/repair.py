@@ -6,6 +6,7 @@ import actions
 import checks
 import writer
 from cluster import UUID
+from model import volumes
 from report import Finding, eventually
 
 INSTANCES = 4
@@ -56,7 +57,7 @@ async def adopt(soak):
 async def repair_instances(soak):
     for uuid, info in (await soak.cluster.instances()).items():
         instance = soak.model.instances[uuid]
-        replicas = [replica for disk in info["disks"] for replica in disk["mirrors"]]
+        replicas = [replica for disk in volumes(info) for replica in disk["mirrors"]]
         if info["status"] != "running":
             await actions.start(soak, instance)
             yield f"{instance.name} is {info['status']}"

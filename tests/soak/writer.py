@@ -10,6 +10,8 @@ Writes through QEMU's monitor would not do: they continue while the guest is pau
 import re
 import struct
 
+import tpm
+
 SECTOR = 512
 HEAD = 1
 FIRST_SLOT = 128
@@ -23,9 +25,11 @@ BOOTED = b"^"
 PROGRAM = """
 31c0 8ed8 fb             ;        xor ax,ax / mov ds,ax / sti
 b05e baf803 ee           ;        mov al,BOOTED / mov dx,3f8 / out dx,al
-b280 b442 e84a00         ;        mov dl,80 / mov ah,READ / call head
+b280 b442 e85000         ;        mov dl,80 / mov ah,READ / call head
+e86300                   ;        call the TPM's check
 f4 f4 f4 f4 f4           ; next:  hlt, for five timer ticks of 55 ms
-66ff060080 8a16107d      ;        inc dword [8000] / mov dl,[7d10]
+66ff060080 e85800        ;        inc dword [8000] / call the TPM's write
+8a16107d                 ;        mov dl,[7d10]
 88160880                 ; disk:  mov [8008],dl
 6b1e008011               ;        imul bx,[8000],STRIDE
 81e3ff0f 81c38000        ;        and bx,SLOTS-1 / add bx,FIRST_SLOT
@@ -36,7 +40,7 @@ baf803 be0080            ;        mov dx,3f8 / mov si,8000
 ac d410 056161           ; print: lodsb / aam 10 / add ax,"aa"
 86e0 ee 88e0 ee          ;        xchg al,ah / out dx,al / mov al,ah / out dx,al
 81fe0880 75ee            ;        cmp si,8008 / jne print
-b00a ee ebb6             ;        mov al,NEWLINE / out dx,al / jmp next
+b00a ee ebb3             ;        mov al,NEWLINE / out dx,al / jmp next
 bb0100                   ; head:  mov bx,HEAD
 be007d 895c08 c6440201   ; io:    mov si,7d00 / mov [si+8],bx / mov byte [si+2],1
 b000 50 cd13 58          ;        mov al,0 / push ax / int 13 / pop ax
@@ -46,16 +50,16 @@ FIRST_DRIVE = 0x80
 DIGITS = bytes.maketrans(b"abcdefghijklmnop", b"0123456789abcdef")
 
 
-def boot_sector(disks):
+def boot_sector(tag, disks):
     """Returns the program for so many disks, with the BIOS's disk address packet at 7d00 and the last drive at 7d10."""
-    code = bytes.fromhex(re.sub(";.*", "", PROGRAM))
-    data = struct.pack("<HHIQB", 16, 1, 0x8000, 0, FIRST_DRIVE + disks - 1)
+    code = bytes.fromhex(re.sub(";.*", "", PROGRAM + (tpm.PROGRAM if tpm.is_used(tag) else tpm.ABSENT)))
+    data = struct.pack("<HHIQBx", 16, 1, 0x8000, 0, FIRST_DRIVE + disks - 1) + tpm.COMMANDS
     return (code.ljust(0x100, b"\0") + data).ljust(SECTOR - 2, b"\0") + b"\x55\xaa"
 
 
 def installation(tag, disks):
     """Returns the start of a new instance's first disk."""
-    return (boot_sector(disks) + struct.pack("<II", 0, tag)).ljust(FIRST_SLOT * SECTOR, b"\0")
+    return (boot_sector(tag, disks) + struct.pack("<II", 0, tag)).ljust(FIRST_SLOT * SECTOR, b"\0")
 
 
 def acknowledgements(output):
@@ -76,7 +80,7 @@ def expected(size, tag, index, disks, last):
     """Returns disk `index` after record `last`, without its head. Disks beyond the first `disks` stay empty."""
     data = bytearray(size)
     if index == 0:
-        data[:SECTOR] = boot_sector(disks)
+        data[:SECTOR] = boot_sector(tag, disks)
     if index < disks:
         for number in range(max(1, last - SLOTS + 1), last + 1):
             struct.pack_into("<IIB", data, slot(number) * SECTOR, number, tag, FIRST_DRIVE + index)
