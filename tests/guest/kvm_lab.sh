@@ -11,6 +11,7 @@
 #
 # nodeN has 192.0.2.1N on the bridge br0, whose port eth0 is cabled to the other host, and an empty /dev/vdb. eth1 only
 # carries SSH from this machine's loopback address. Both CPUs have the same model name, but only node1's has SHA.
+# node2 also has an IOMMU, a disk to pass through at 00:10.0, and a second CPU, which is offline.
 #
 # A UEFI guest under KVM aborts the emulator, and with it the host.
 set -eu
@@ -35,7 +36,7 @@ build() (
         mmdebstrap --quiet --mode=root --variant=apt --dpkgopt=force-unsafe-io \
         --dpkgopt='path-exclude=/usr/share/locale/*/*' \
         --include=linux-image-amd64,initramfs-tools,zstd,systemd-sysv,udev,dbus,kmod,e2fsprogs,openssh-server \
-        --include=iproute2,iputils-ping,socat,procps,ca-certificates,lvm2,qemu-system-x86,qemu-utils \
+        --include=iproute2,iputils-ping,socat,procps,ca-certificates,lvm2,swtpm,nftables,qemu-system-x86,qemu-utils \
         --setup-hook='mkdir -p "$1/etc/initramfs-tools/conf.d" "$1/usr/share/initramfs-tools/modules.d"
             printf "MODULES=list\nRESUME=none\nFSTYPE=ext4\n" >"$1/etc/initramfs-tools/conf.d/lab"
             printf "virtio_pci\nvirtio_blk\next4\n" >"$1/usr/share/initramfs-tools/modules.d/lab"' \
@@ -91,17 +92,24 @@ power_on() {
     if [ ! -d "$host" ]; then
         mkdir "$host"
         qemu-img create -q -f qcow2 -F raw -b "$image/root.raw" "$host/root.qcow2"
-        truncate -s 4G "$host/spare.raw"
+        truncate -s 4G "$host/spare.raw" "$host/passed.raw"
     fi
     rm -f "$host/cable" "$host/ssh"
     cpu=EPYC,+svm,+npt
-    [ "$1" = 1 ] || cpu=$cpu,-sha-ni
+    more=
+    if [ "$1" = 2 ]; then
+        cpu=$cpu,-sha-ni
+        more="-smp 2 -device intel-iommu,intremap=on
+            -device virtio-blk-pci,drive=passed,addr=10.0,disable-legacy=on,iommu_platform=on"
+    fi
     # Datagrams, unlike a stream, need no reconnection when the other host comes back.
     cable=local.type=unix,local.path=$host/cable,remote.type=unix,remote.path=$lab/node$((3 - $1))/cable
+    # shellcheck disable=SC2086 # $more has several words.
     "$("$top/tests/guest/qemu10.sh")/bin/qemu-system-x86_64" -nodefaults -display none -daemonize -D "$host/crash.log" \
-        -pidfile "$host/pid" -machine q35 -accel tcg -cpu "$cpu" -m 2G -kernel "$image/vmlinuz" -initrd "$image/initrd" \
+        -accel tcg,thread=single -drive "if=none,id=passed,format=raw,file=$host/passed.raw" $more \
+        -pidfile "$host/pid" -machine q35 -cpu "$cpu" -m 2G -kernel "$image/vmlinuz" -initrd "$image/initrd" \
         -append "root=/dev/vda console=ttyS0 quiet systemd.hostname=node$1 net.ifnames=0 mitigations=off tsc=reliable \
-            no_timer_check cryptomgr.notests nowatchdog norandmaps nokaslr init_on_alloc=0 audit=0 \
+            no_timer_check cryptomgr.notests nowatchdog norandmaps nokaslr init_on_alloc=0 audit=0 maxcpus=1 intel_iommu=on iommu=pt \
             initcall_blacklist=ftrace_check_for_weak_functions,trace_eval_init,tracer_init_tracefs,slab_sysfs_init \
             systemd.ssh_auto=no systemd.default_timeout_start_sec=900" \
         -chardev "file,id=console,path=$host/console,append=on" -serial chardev:console -device virtio-rng-pci \
