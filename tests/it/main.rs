@@ -33,6 +33,7 @@ mod guest_access;
 mod guest_metrics;
 mod guest_setup;
 mod guests;
+mod hardware;
 mod hook_points;
 mod hooks_checks;
 mod hooks_history;

@@ -6,4 +6,6 @@ mod cloud_image;
 mod debootstrap;
 mod iso;
 mod lab;
+mod resizing;
+mod trusted_boot;
 mod vendor_forms;
