@@ -1,34 +1,10 @@
 //! Random access to the bytes of an image, so that the parsers work on files and on memory alike.
 
-use std::{fs::File, io, os::unix::fs::FileExt};
+pub use muster_host::read_at::ReadAt;
 
 use super::error::Refusal;
 
 pub(super) const SECTOR_BYTES: u64 = 512;
-
-/// A source of bytes at arbitrary offsets.
-pub trait ReadAt {
-    /// Reads exactly `length` bytes.
-    ///
-    /// # Errors
-    /// When they are not all there.
-    fn bytes_at(&self, offset: u64, length: u64) -> io::Result<Vec<u8>>;
-}
-
-impl ReadAt for File {
-    fn bytes_at(&self, offset: u64, length: u64) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
-        self.read_exact_at(&mut bytes, offset)?;
-        Ok(bytes)
-    }
-}
-
-impl ReadAt for &[u8] {
-    fn bytes_at(&self, offset: u64, length: u64) -> io::Result<Vec<u8>> {
-        let part = || self.get(usize::try_from(offset).ok()?..)?.get(..usize::try_from(length).ok()?);
-        Ok(part().ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
-    }
-}
 
 /// A file of known length. A part beyond its end means that it is truncated.
 pub(super) struct Bounded<'a> {

@@ -3,7 +3,7 @@
 use std::{io, path::PathBuf};
 
 use muster_core::text::size;
-use muster_host::FileError;
+use muster_host::{FileError, tar::TarError};
 
 use super::sandbox::Tool;
 use crate::{cancel::ENDED, guest_users::GuestUserError, image_writer::ImageError, storage::StorageError};
@@ -43,6 +43,18 @@ pub enum Refusal {
     Unsupported(String),
     #[error("could not read the image")]
     Read(#[from] io::Error),
+}
+
+impl From<TarError> for Refusal {
+    fn from(error: TarError) -> Self {
+        match error {
+            TarError::Corrupt(what) => Refusal::Corrupt(what),
+            TarError::Archive(what) => Refusal::Archive(what),
+            TarError::OverLimit { what, bytes_max } => Refusal::OverLimit { what, bytes_max },
+            TarError::Truncated { length, what, needed } => Refusal::Truncated { length, what, needed },
+            TarError::Read(source) => Refusal::Read(source),
+        }
+    }
 }
 
 /// An error storing, validating or installing an image.

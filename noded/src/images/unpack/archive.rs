@@ -1,11 +1,10 @@
 //! Finds the one disk among the files of a tar archive. An OVA or a Vagrant box has metadata beside it.
 
-use super::{
-    packing::Packing,
-    tar::{Member, members},
-};
+use muster_host::tar::{Ending, Member, members};
+
+use super::packing::Packing;
 use crate::images::{
-    bytes::{Bounded, ReadAt, SECTOR_BYTES},
+    bytes::{ReadAt, SECTOR_BYTES},
     error::Refusal,
     format::{HEAD_BYTES, has_disk_signature},
     raw,
@@ -50,7 +49,7 @@ fn names(members: &[Member]) -> String {
 /// # Errors
 /// When the archive is damaged, has a link, has a file of more than `bytes_max` bytes, or has not exactly one disk.
 pub fn find_disk(archive: &impl ReadAt, length: u64, bytes_max: u64) -> Result<Member, Refusal> {
-    let mut members = members(&Bounded { file: archive, length }, bytes_max)?;
+    let mut members = members(archive, length, bytes_max, Ending::Marked)?;
     let ranks = members.iter().map(|member| Ok(rank(&member.head(archive, HEAD_BYTES)?, member.bytes)));
     let ranks = ranks.collect::<Result<Vec<Rank>, Refusal>>()?;
     let best = match ranks.iter().max().copied() {

@@ -2,11 +2,12 @@
 
 use std::ops::ControlFlow;
 
+use muster_host::tar::{Extent, Member};
+
 use super::{
     archive::find_disk,
     decompress::decompress,
     packing::{DiskFormat, Packing},
-    tar::{Extent, Member},
 };
 use crate::{
     image::read_data_from,

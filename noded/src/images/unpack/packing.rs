@@ -1,6 +1,8 @@
 //! Recognizes by its content how a file is packed. Its name plays no part.
 
-use super::{tar, tar_header, vdi, vhdx, vmdk};
+use muster_host::tar;
+
+use super::{vdi, vhdx, vmdk};
 use crate::{
     image::bytes_u64,
     images::{
@@ -49,7 +51,7 @@ impl Packing {
     /// Recognizes the start of a file.
     pub fn of(head: &[u8]) -> Option<Self> {
         // An archive starts with a file name, which can look like any signature.
-        if tar_header::has_valid_checksum(head) {
+        if tar::has_valid_checksum(head) {
             return Some(Packing::Tar);
         }
         if zstd::has_magic(head) {
@@ -92,7 +94,9 @@ pub(in crate::images) fn check_head(head: &[u8], bytes_max: u64) -> Result<(), R
     match Packing::of(head) {
         None => identify_head(head, HEAD_BYTES, Origin::Upload).map(drop),
         Some(Packing::Tar) => {
-            match tar::members(&Bounded { file: &head, length: bytes_u64(head.len()) }, bytes_max) {
+            match tar::members(&head, bytes_u64(head.len()), bytes_max, tar::Ending::Marked)
+                .map_err(Refusal::from)
+            {
                 Ok(_) | Err(Refusal::Truncated { .. }) => Ok(()),
                 Err(refusal) => Err(refusal),
             }

@@ -5,16 +5,11 @@
 use std::io;
 
 use super::{
-    tar_header::{self, BLOCK_BYTES, Extensions, corrupt, has_valid_checksum, number, shown},
-    tar_sparse::{MAP_NUMBERS_MAX, extents, gnu_map, pax_map, too_fragmented},
+    archive::{Bounded, TarError},
+    header::{self, BLOCK_BYTES, Extensions, corrupt, has_valid_checksum, number, shown},
+    sparse::{MAP_NUMBERS_MAX, extents, gnu_map, pax_map, too_fragmented},
 };
-use crate::{
-    image::is_zero,
-    images::{
-        bytes::{Bounded, ReadAt},
-        error::Refusal,
-    },
-};
+use crate::read_at::ReadAt;
 
 /// An appliance has a handful of files, and a root file system has thousands.
 const HEADERS_MAX: usize = 1000;
@@ -43,7 +38,7 @@ pub struct Extent {
 
 impl Member {
     /// Reads at most `bytes_max` bytes from its start.
-    pub(super) fn head(&self, archive: &dyn ReadAt, bytes_max: u64) -> io::Result<Vec<u8>> {
+    pub fn head(&self, archive: &dyn ReadAt, bytes_max: u64) -> io::Result<Vec<u8>> {
         let index = |bytes: u64| usize::try_from(bytes).map_err(io::Error::other);
         let (length, mut head) = (self.bytes.min(bytes_max), Vec::new());
         for extent in self.extents.iter().take_while(|extent| extent.offset < length) {
@@ -53,6 +48,15 @@ impl Member {
         head.resize(index(length)?, 0);
         Ok(head)
     }
+}
+
+/// The way in which an archive must end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    /// With a block of zeros. Without it, the archive may have lost whole members.
+    Marked,
+    /// After any member, for a caller that knows which ones it needs.
+    Any,
 }
 
 /// A position in an archive, with what the headers before it have said.
@@ -65,14 +69,22 @@ struct Reader<'a> {
 }
 
 /// Lists the regular files. Refuses links and devices, and any file of more than `bytes_max` bytes.
-pub(super) fn members(archive: &Bounded<'_>, bytes_max: u64) -> Result<Vec<Member>, Refusal> {
+pub fn members(
+    file: &dyn ReadAt,
+    length: u64,
+    bytes_max: u64,
+    ending: Ending,
+) -> Result<Vec<Member>, TarError> {
+    let archive = &Bounded { file, length };
     let mut reader =
         Reader { archive, position: 0, extensions: Extensions::default(), extension_bytes: 0, bytes_max };
     let mut members = Vec::<Member>::new();
     for _ in 0..HEADERS_MAX {
-        // Without the block of zeros at its end, an archive may have lost whole members.
+        if ending == Ending::Any && reader.position >= length {
+            return Ok(members);
+        }
         let header = archive.read(reader.position, BLOCK_BYTES, "the next header of its tar archive")?;
-        if is_zero(&header) {
+        if header.iter().all(|byte| *byte == 0) {
             return Ok(members);
         }
         if !has_valid_checksum(&header) {
@@ -85,12 +97,12 @@ pub(super) fn members(archive: &Bounded<'_>, bytes_max: u64) -> Result<Vec<Membe
             return Err(too_fragmented());
         }
     }
-    Err(Refusal::Archive(format!("has more than {HEADERS_MAX} entries, and not just one disk")))
+    Err(TarError::Archive(format!("has more than {HEADERS_MAX} entries")))
 }
 
 impl Reader<'_> {
     /// Moves past the data that belongs to a header. Returns the file that it describes, if any.
-    fn entry(&mut self, header: &[u8]) -> Result<Option<Member>, Refusal> {
+    fn entry(&mut self, header: &[u8]) -> Result<Option<Member>, TarError> {
         let (kind, stored) = (header[156], number(&header[124..136])?);
         match kind {
             b'x' => {
@@ -103,22 +115,22 @@ impl Reader<'_> {
             _ => {
                 let mut extensions = std::mem::take(&mut self.extensions);
                 let name = extensions.sparse_name.take().or(extensions.name.take());
-                let name = name.unwrap_or_else(|| tar_header::name(header));
+                let name = name.unwrap_or_else(|| header::name(header));
                 return match kind {
                     0 | b'0' | b'7' | b'S' => self.file(header, name, extensions).map(Some),
                     b'5' => Ok(None),
-                    b'1' | b'2' => Err(Refusal::Archive(format!("contains the link {name:?}"))),
-                    _ => Err(Refusal::Archive(format!("contains {name:?}, which is not a regular file"))),
+                    b'1' | b'2' => Err(TarError::Archive(format!("contains the link {name:?}"))),
+                    _ => Err(TarError::Archive(format!("contains {name:?}, which is not a regular file"))),
                 };
             }
         }
         Ok(None)
     }
 
-    fn extension(&mut self, bytes: u64) -> Result<Vec<u8>, Refusal> {
+    fn extension(&mut self, bytes: u64) -> Result<Vec<u8>, TarError> {
         self.extension_bytes = self.extension_bytes.saturating_add(bytes);
         if self.extension_bytes > EXTENSION_BYTES_MAX {
-            return Err(Refusal::Archive(format!(
+            return Err(TarError::Archive(format!(
                 "has more than {EXTENSION_BYTES_MAX} bytes of extended headers"
             )));
         }
@@ -127,14 +139,14 @@ impl Reader<'_> {
         Ok(data)
     }
 
-    fn file(&mut self, header: &[u8], name: String, extensions: Extensions) -> Result<Member, Refusal> {
+    fn file(&mut self, header: &[u8], name: String, extensions: Extensions) -> Result<Member, TarError> {
         let stored = extensions.stored_bytes.map_or_else(|| number(&header[124..136]), Ok)?;
         let is_gnu_sparse = header[156] == b'S';
         let sparse_bytes =
             if is_gnu_sparse { Some(number(&header[483..495])?) } else { extensions.sparse_bytes };
         let bytes = sparse_bytes.unwrap_or(stored);
         if bytes > self.bytes_max {
-            return Err(Refusal::OverLimit { what: "a file in the tar archive", bytes_max: self.bytes_max });
+            return Err(TarError::OverLimit { what: "a file in the tar archive", bytes_max: self.bytes_max });
         }
         let mut map = match sparse_bytes {
             None => vec![0, stored],

@@ -1,21 +1,21 @@
 //! Reads the maps of sparse files in a tar archive. A map is a list of alternating offsets and lengths.
 
 use super::{
-    tar::Extent,
-    tar_header::{BLOCK_BYTES, corrupt, decimal, number},
+    archive::{Bounded, TarError},
+    header::{BLOCK_BYTES, corrupt, decimal, number},
+    members::Extent,
 };
-use crate::images::{bytes::Bounded, error::Refusal};
 
 /// The limit on the numbers in all maps of an archive, which take some tens of MiB then.
 pub(super) const MAP_NUMBERS_MAX: usize = 2 << 20;
 /// The length of the largest 64-bit number.
 const DIGITS_MAX: usize = 20;
 
-pub(super) fn too_fragmented() -> Refusal {
-    Refusal::Archive(format!("has sparse files with more than {} parts", MAP_NUMBERS_MAX / 2))
+pub(super) fn too_fragmented() -> TarError {
+    TarError::Archive(format!("has sparse files with more than {} parts", MAP_NUMBERS_MAX / 2))
 }
 
-fn next_block(archive: &Bounded<'_>, position: &mut u64, map: &[u64]) -> Result<Vec<u8>, Refusal> {
+fn next_block(archive: &Bounded<'_>, position: &mut u64, map: &[u64]) -> Result<Vec<u8>, TarError> {
     if map.len() > MAP_NUMBERS_MAX {
         return Err(too_fragmented());
     }
@@ -25,7 +25,11 @@ fn next_block(archive: &Bounded<'_>, position: &mut u64, map: &[u64]) -> Result<
 }
 
 /// Reads the map of GNU tar's own format, which starts in the header and continues in the blocks at `position`.
-pub(super) fn gnu_map(archive: &Bounded<'_>, header: &[u8], position: &mut u64) -> Result<Vec<u64>, Refusal> {
+pub(super) fn gnu_map(
+    archive: &Bounded<'_>,
+    header: &[u8],
+    position: &mut u64,
+) -> Result<Vec<u64>, TarError> {
     let (mut map, mut entries, mut continues) = (Vec::new(), header[386..482].to_vec(), header[482] != 0);
     loop {
         // Only the last block has unused entries, which bounds this loop by the length of the map.
@@ -45,7 +49,7 @@ pub(super) fn gnu_map(archive: &Bounded<'_>, header: &[u8], position: &mut u64) 
 }
 
 /// Reads the map of pax format 1.0 from the blocks at `position`: decimal lines, of which the first counts the extents.
-pub(super) fn pax_map(archive: &Bounded<'_>, position: &mut u64) -> Result<Vec<u64>, Refusal> {
+pub(super) fn pax_map(archive: &Bounded<'_>, position: &mut u64) -> Result<Vec<u64>, TarError> {
     let (mut numbers, mut digits) = (Vec::new(), Vec::new());
     loop {
         for byte in next_block(archive, position, &numbers)? {
@@ -66,7 +70,7 @@ pub(super) fn pax_map(archive: &Bounded<'_>, position: &mut u64) -> Result<Vec<u
 }
 
 /// Turns the map of a file of `length` bytes into extents, whose data must fill the archive from `start` to `end`.
-pub(super) fn extents(map: &[u64], length: u64, (start, end): (u64, u64)) -> Result<Vec<Extent>, Refusal> {
+pub(super) fn extents(map: &[u64], length: u64, (start, end): (u64, u64)) -> Result<Vec<Extent>, TarError> {
     let invalid = || corrupt("an invalid map of a sparse file");
     let (mut extents, mut stored_at, mut covered) = (Vec::new(), start, 0);
     for pair in map.chunks(2) {

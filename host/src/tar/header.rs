@@ -1,12 +1,12 @@
 //! Decodes the headers of a tar archive: the blocks of v7, ustar and GNU tar, and the records of pax.
 
-use crate::images::{bytes::has, error::Refusal};
+use super::archive::TarError;
 
 pub(super) const BLOCK_BYTES: u64 = 512;
-const SHOWN_CHARS_MAX: usize = 120;
+const SHOWN_CHARS_MAX: usize = 256;
 
-pub(super) fn corrupt(what: &str) -> Refusal {
-    Refusal::Corrupt(format!("its tar archive has {what}"))
+pub(super) fn corrupt(what: &str) -> TarError {
+    TarError::Corrupt(format!("its tar archive has {what}"))
 }
 
 /// Returns a field up to its first NUL.
@@ -14,13 +14,13 @@ fn text(field: &[u8]) -> &[u8] {
     field.split(|byte| *byte == 0).next().unwrap_or_default()
 }
 
-/// Returns a name for messages. Names are never used as paths.
+/// Returns a name for messages and comparisons. Names are never used as paths.
 pub(super) fn shown(name: &[u8]) -> String {
     String::from_utf8_lossy(text(name)).chars().take(SHOWN_CHARS_MAX).collect()
 }
 
 /// Decodes a numeric field: octal, or binary where GNU tar needs 8 GiB or more.
-pub(super) fn number(field: &[u8]) -> Result<u64, Refusal> {
+pub(super) fn number(field: &[u8]) -> Result<u64, TarError> {
     let number = match field {
         [0x80, binary @ ..] => {
             binary.iter().try_fold(0_u64, |number, byte| Some(number.checked_mul(256)? + u64::from(*byte)))
@@ -33,7 +33,7 @@ pub(super) fn number(field: &[u8]) -> Result<u64, Refusal> {
     number.ok_or_else(|| corrupt("an invalid number"))
 }
 
-pub(super) fn decimal(digits: &[u8]) -> Result<u64, Refusal> {
+pub(super) fn decimal(digits: &[u8]) -> Result<u64, TarError> {
     str::from_utf8(digits)
         .ok()
         .and_then(|digits| digits.parse().ok())
@@ -41,7 +41,7 @@ pub(super) fn decimal(digits: &[u8]) -> Result<u64, Refusal> {
 }
 
 /// Returns whether bytes start with a header block. The oldest format has no signature.
-pub(super) fn has_valid_checksum(bytes: &[u8]) -> bool {
+pub fn has_valid_checksum(bytes: &[u8]) -> bool {
     let Some(block) = bytes.get(..512) else { return false };
     let sum =
         block[..148].iter().chain(&[b' '; 8]).chain(&block[156..]).map(|byte| u64::from(*byte)).sum::<u64>();
@@ -52,7 +52,7 @@ pub(super) fn has_valid_checksum(bytes: &[u8]) -> bool {
 pub(super) fn name(block: &[u8]) -> String {
     // GNU tar has another signature, and other fields in the place of the prefix.
     match text(&block[345..500]) {
-        prefix if !prefix.is_empty() && has(block, 257, b"ustar\0") => {
+        prefix if !prefix.is_empty() && block[257..].starts_with(b"ustar\0") => {
             shown(&[prefix, b"/", text(&block[..100])].concat())
         }
         _ => shown(&block[..100]),
@@ -76,7 +76,7 @@ pub(super) struct Extensions {
 
 impl Extensions {
     /// Adds pax records, each of the form `LENGTH KEY=VALUE\n`.
-    pub(super) fn add_records(&mut self, mut records: &[u8]) -> Result<(), Refusal> {
+    pub(super) fn add_records(&mut self, mut records: &[u8]) -> Result<(), TarError> {
         while !records.is_empty() {
             let (key, value, rest) = split_record(records).ok_or_else(|| corrupt("an invalid pax record"))?;
             match key {
