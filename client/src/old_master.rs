@@ -65,6 +65,7 @@ fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
             | Operation::ClientCertificateSign(v1::ClientCertificateSign { project: Some(_), .. }),
         ) => Some("project"),
         Some(Operation::InstanceAdd(op)) if !op.notes.is_empty() => Some("notes"),
+        Some(Operation::InstanceAdd(op)) if !op.uploads.is_empty() => Some("uploads"),
         Some(Operation::InstanceMultiAlloc(op)) if op.instances.iter().any(|it| !it.notes.is_empty()) => {
             Some("notes")
         }

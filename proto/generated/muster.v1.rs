@@ -8135,7 +8135,7 @@ pub mod upload_image_request {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UploadImageStart {
-    /// The name that the image is to have.
+    /// The name that the image is to have; empty for a DiskUpload.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// The digest that the file must have as it is sent; empty for any.
@@ -8157,6 +8157,19 @@ pub struct UploadImageResponse {
     /// Reasons to doubt that the file is a disk.
     #[prost(string, repeated, tag = "4")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// An upload as the content of a new instance's disk. The last three fields are those of UploadImageResponse.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskUpload {
+    /// The index of the disk.
+    #[prost(uint32, tag = "1")]
+    pub disk: u32,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub upload: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub content: ::core::option::Option<ImageContent>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiscardUploadRequest {
@@ -10373,6 +10386,10 @@ pub struct InstanceAdd {
     /// As in InstanceModify.
     #[prost(string, tag = "54")]
     pub notes: ::prost::alloc::string::String,
+    /// The contents of disks; only for admins. With any, no OS is installed. The job deletes the uploads, whether it succeeds or
+    /// not, unless it is a dry run.
+    #[prost(message, repeated, tag = "55")]
+    pub uploads: ::prost::alloc::vec::Vec<DiskUpload>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloneSource {

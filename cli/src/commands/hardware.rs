@@ -69,7 +69,7 @@ fn new_disks(new: &NewInstance) -> Result<Vec<DiskSettings>, ParamError> {
         .collect())
 }
 
-fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Failure> {
+pub(super) fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Failure> {
     warn_of_conflicts_check(new.parameters.conflicts);
     Ok(InstanceAdd {
         disks: new_disks(&new)?,
@@ -98,6 +98,7 @@ fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<InstanceAdd, Fai
         tags: new.tags.into_iter().collect(),
         source: None,
         clone_of: None,
+        uploads: Vec::new(),
     })
 }
 

@@ -53,6 +53,7 @@ impl KnownName<'_> {
             }
             KnownName::Added(op) => {
                 let nodes = op.primary.iter_mut().chain(&mut op.secondary);
+                let nodes = nodes.chain(op.uploads.iter_mut().map(|it| &mut it.node));
                 nodes.for_each(|node| KnownName::Node(node).write_out(cluster));
                 op.source.iter_mut().for_each(|source| write_out_export(source, cluster));
                 op.clone_of

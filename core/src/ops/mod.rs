@@ -322,6 +322,7 @@ macro_rules! operations {
         /// An operation with its parameters.
         #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
         #[serde(tag = "operation")]
+        #[expect(clippy::large_enum_variant, reason = "a job holds one, and a box would hinder every pattern")]
         pub enum Op {
             $(#[doc = concat!("See `", stringify!($name), "`.")] $name($name),)+
         }
@@ -540,4 +541,5 @@ pub use job::repair::Repair;
 pub use network::pending::PendingAddresses;
 pub use node::evacuate::EvacuationScope;
 pub use node::fencing::{lost_host_steps, steps_for_guests};
+pub use os::disk_upload::DiskUpload;
 pub use prepare::{JobFacts, cluster_for};

@@ -541,6 +541,8 @@ impl World {
         for cleanup in cluster.cleanups.values() {
             if let Call::Master(MasterCall::ImageDelete { image }) = &cleanup.call {
                 found.remove(&image.uuid);
+            } else if let Call::Node(_, NodeCall::ImageRemove { image }) = &cleanup.call {
+                found.remove(image);
             }
         }
         assert_eq!(found, cluster.images.values().map(|image| image.uuid).collect(), "images");

@@ -79,7 +79,7 @@ pub(crate) enum ImageFileError {
     NoDisk(String),
     #[error("the file of the image is not on this node")]
     NoImage,
-    #[error("the upload is not on this node, or has expired: run gnt-os add again")]
+    #[error("the upload is not on this node, or has expired: upload the file again")]
     NoUpload,
     #[error("the format or size of the upload differs from that in the operation")]
     OtherContent,

@@ -2,6 +2,7 @@
 
 use muster_core::{
     calls::OsContext,
+    ops::DiskUpload,
     os_image::{ImageContent, ImageFormat, OsImage, Sha256Hex},
     params::{OsParams, Overrides, SecretOsParams},
 };
@@ -44,6 +45,22 @@ impl Field for Sha256Hex {
     }
     fn write(self) -> String {
         self.to_string()
+    }
+}
+
+impl Field for DiskUpload {
+    type Wire = v1::DiskUpload;
+    fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        Ok(DiskUpload {
+            disk: wire.disk,
+            node: Field::read("uploads.node", wire.node)?,
+            upload: Field::read("uploads.upload", wire.upload)?,
+            content: Field::read("uploads.content", wire.content)?,
+        })
+    }
+    fn write(self) -> Self::Wire {
+        let DiskUpload { disk, node, upload, content } = self;
+        v1::DiskUpload { disk, node: node.write(), upload: upload.write(), content: content.write() }
     }
 }
 

@@ -38,6 +38,7 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         "InstanceAdd.clone_of",
         "InstanceAdd.notes",
         "InstanceAdd.project",
+        "InstanceAdd.uploads",
         "InstanceModify.notes",
         "InstanceModify.project",
         "InstanceModify.runtime_memory_mib",

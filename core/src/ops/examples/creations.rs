@@ -4,11 +4,11 @@ use crate::{
     disk_template::DiskTemplate,
     model::Cluster,
     names::OsName,
-    ops::{ImportSource, InstanceAdd, examples},
+    ops::{DiskUpload, ImportSource, InstanceAdd, examples},
 };
 
 /// Returns examples with several disks and NICs.
-pub fn creations() -> [(Cluster, InstanceAdd); 5] {
+pub fn creations() -> [(Cluster, InstanceAdd); 6] {
     let many = InstanceAdd {
         disks: examples::devices(&["0:size=64,name=root", "1:size=32", "2:size=16,name=data"]),
         nics: examples::devices(&[
@@ -42,5 +42,12 @@ pub fn creations() -> [(Cluster, InstanceAdd); 5] {
         ]),
         ..many.clone()
     };
-    [many, empty, import, cloud, pooled].map(|op| (examples::with_pools(cluster.clone()), op))
+    let upload = |(disk, node)| DiskUpload {
+        disk,
+        node: examples::node_name(node),
+        upload: uuid::Uuid::from_u128(0x1a9e + u128::from(disk)),
+        content: examples::image().content,
+    };
+    let uploaded = InstanceAdd { uploads: [(0, "node1"), (2, "node2")].map(upload).into(), ..many.clone() };
+    [many, empty, import, cloud, pooled, uploaded].map(|op| (examples::with_pools(cluster.clone()), op))
 }

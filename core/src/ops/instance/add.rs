@@ -1,4 +1,4 @@
-//! OP_INSTANCE_ADD: creates an instance with empty disks, from an export, or as a clone.
+//! OP_INSTANCE_ADD: creates an instance with empty disks, from uploads, from an export, or as a clone.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +22,7 @@ use crate::{
         OsNodes, OsUse, PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks,
         lookup,
         mirror::mirroring::{self, StartOptions},
+        os::disk_upload::{self, DiskUpload},
         plan_parts, volumes,
     },
     params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
@@ -80,6 +81,9 @@ pub struct InstanceAdd {
     pub source: Option<ImportSource>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clone_of: Option<CloneSource>,
+    /// The contents of disks. With any, no OS is installed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uploads: Vec<DiskUpload>,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
     /// `None` for that of its source, or else the default one.
@@ -197,6 +201,7 @@ impl InstanceAdd {
             tags: Tags::default(),
             source: None,
             clone_of: None,
+            uploads: Vec::new(),
             cloud_init: Default::default(),
             os_params_private: Default::default(),
             os_params_secret: Default::default(),
@@ -216,6 +221,7 @@ impl InstanceAdd {
     fn installs(&self, instance: &Instance) -> bool {
         self.source.is_none()
             && self.clone_of.is_none()
+            && self.uploads.is_empty()
             && !self.no_install
             && instance.template.has_disks()
             && !self.adopts_first_disk()
@@ -357,6 +363,9 @@ impl Operation for InstanceAdd {
             is_copy: true,
             is_backup: self.clone_of.is_some(),
             allocates: true,
+            // Only an admin can upload, and the job uses the files up.
+            needs_admin: !self.uploads.is_empty(),
+            changes_images: !self.uploads.is_empty(),
             ..Properties::default()
         }
     }
@@ -385,6 +394,7 @@ impl Operation for InstanceAdd {
         let used = used.with_private(&self.os_params_private, &self.os_params_secret).resolved(cluster);
         let is_required = (self.source.is_none() || foreign.is_some())
             && self.clone_of.is_none()
+            && self.uploads.is_empty()
             && self.template.has_disks()
             && !self.no_install
             && !self.adopts_first_disk();
@@ -397,7 +407,7 @@ impl Operation for InstanceAdd {
             self.disks.iter(),
         );
         let locks = self.project.iter().map(LockName::Project).fold(locks, Locks::shared);
-        let nodes = self.primary.iter().chain(&self.secondary);
+        let nodes = self.primary.iter().chain(&self.secondary).chain(self.uploads.iter().map(|it| &it.node));
         let locks = nodes.fold(locks, |locks, node| locks.shared(LockName::Node(node)));
         match (&self.source, &self.clone_of) {
             (Some(source), _) => source.lock(locks, &self.nics),
@@ -426,6 +436,7 @@ impl Operation for InstanceAdd {
         warnings.extend(ignored);
         warnings.extend(install::address_warnings(cluster, None, &instance));
         guest::check(cluster, &instance)?;
+        disk_upload::check(self, cluster, &instance)?;
         if self.installs(&instance) {
             warnings.extend(install::check(cluster, &instance, &self.os_params_secret)?);
         } else if !self.os_params_secret.is_empty() {
@@ -502,9 +513,11 @@ impl Operation for InstanceAdd {
             // What it leaves behind goes with the disks.
             plan = plan.harmless(install::create(given.cluster, instance, &self.os_params_secret, false));
         }
+        plan = disk_upload::plan(plan, given, &self.uploads, instance);
         let kept = mirroring::followers(given.cluster, instance);
         let is_scripted = installed || self.source.as_ref().is_some_and(ImportSource::runs_script);
-        if is_scripted || checked.original.is_some() || instance.disks.iter().any(|disk| disk.is_adopted()) {
+        let is_copied = checked.original.is_some() || !self.uploads.is_empty();
+        if is_scripted || is_copied || instance.disks.iter().any(|disk| disk.is_adopted()) {
             // New files are empty on both sides, and an export's images are written on both sides.
             plan = mirroring::plan_fill(plan, given.cluster, instance, &kept);
         } else {

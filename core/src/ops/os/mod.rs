@@ -1,6 +1,7 @@
 //! Operations on uploaded images and on the defaults of OS definitions.
 
 pub(super) mod add;
+pub(super) mod disk_upload;
 pub(super) mod iso;
 pub(super) mod modify;
 pub(super) mod params;

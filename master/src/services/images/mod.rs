@@ -1,4 +1,4 @@
-//! `gnt-os add`: relays an upload to a node, where it waits for the operation that makes it an image.
+//! Relays an upload to a node, where it waits for the operation that makes it an image or the content of a disk.
 
 mod findings;
 
@@ -42,24 +42,25 @@ fn invalid(error: impl ToString) -> Status {
 }
 
 /// Checks the name of a new image, and chooses the node for its upload: the master's own, or else a master candidate.
-async fn receiver(handle: &ClusterHandle, name: &str) -> Result<NodeClient, Status> {
-    let (name, cluster) = (OsName::parse(name).map_err(invalid)?, handle.cluster()?);
+/// The content of a disk has no name.
+async fn receiver(handle: &ClusterHandle, name: Option<&str>) -> Result<NodeClient, Status> {
+    let (name, cluster) = (name.map(OsName::parse).transpose().map_err(invalid)?, handle.cluster()?);
     handle.check_takes_jobs()?;
-    OsAdd::check_name(&cluster, &name).map_err(unmet)?;
+    name.iter().try_for_each(|name| OsAdd::check_name(&cluster, name)).map_err(unmet)?;
     let mut usable = Vec::new();
     let mut causes = String::new();
     for (node, listed) in list_all(handle, &cluster).await {
-        match listed {
-            Ok((_, listed)) if listed.oses.iter().any(|os| os.name == name.as_str()) => {
+        match (listed, &name) {
+            (Ok((_, listed)), Some(name)) if listed.oses.iter().any(|os| os.name == name.as_str()) => {
                 return Err(Status::failed_precondition(format!(
                     "{node} has an OS definition named {name}: choose another name for the image"
                 )));
             }
-            Ok((client, _)) => match client.info().filter(|info| info.is_protocol_2()) {
+            (Ok((client, _)), _) => match client.info().filter(|info| info.is_protocol_2()) {
                 Some(info) => causes += &format!("; {}", info.needs_upgrade(node, FEATURE)),
                 None => usable.push(client),
             },
-            Err(why) => causes += &format!("; {node}: {why}"),
+            (Err(why), _) => causes += &format!("; {node}: {why}"),
         }
     }
     let rank = |client: &NodeClient| {
@@ -96,7 +97,7 @@ impl ImageService for Images {
         &self,
         request: Request<v1::CheckImageNameRequest>,
     ) -> Result<Response<v1::CheckImageNameResponse>, Status> {
-        receiver(&self.0, &request.get_ref().name).await?;
+        receiver(&self.0, Some(&request.get_ref().name)).await?;
         Ok(Response::new(v1::CheckImageNameResponse {}))
     }
 
@@ -113,7 +114,8 @@ impl ImageService for Images {
         if !start.sha256.is_empty() && Sha256Hex::parse(&start.sha256).is_none() {
             return Err(invalid("sha256 must have 64 hexadecimal digits"));
         }
-        let (client, upload) = (receiver(&self.0, &start.name).await?, Uuid::new_v4().to_string());
+        let name = Some(start.name.as_str()).filter(|name| !name.is_empty());
+        let (client, upload) = (receiver(&self.0, name).await?, Uuid::new_v4().to_string());
         let failed = node_failed(&client);
         let checks = UploadChecks { sha256: start.sha256, bytes_max: start.bytes_max };
         let sink = ImageSink::open(&client, 0, Target::UploadUuid(upload.clone()), checks);

@@ -132,6 +132,7 @@ impl Message for InstanceAdd {
             no_start: wire.no_start,
             no_wait_for_sync: wire.no_wait_for_sync,
             tags: Field::read("tags", wire.tags)?,
+            uploads: Field::read("uploads", wire.uploads)?,
             source: wire.source.map(import_source).transpose()?,
             clone_of: wire.clone_of.map(|it| clone_source(it, keeps_storage)).transpose()?,
             placement: Field::read("placement", wire.placement)?,
@@ -178,6 +179,7 @@ impl Message for InstanceAdd {
             no_start: op.no_start,
             no_wait_for_sync: op.no_wait_for_sync,
             tags: op.tags.write(),
+            uploads: op.uploads.write(),
             source: op.source.map(|source| v1::ImportSource {
                 node: source.node.into(),
                 export: source.export,
@@ -215,7 +217,9 @@ impl Message for InstanceMultiAlloc {
         }
         let instances: Vec<InstanceAdd> =
             wire.instances.into_iter().map(Message::read).collect::<Result<_, _>>()?;
-        if let Some(add) = instances.iter().find(|add| add.source.is_some() || add.clone_of.is_some()) {
+        let is_copy =
+            |add: &&InstanceAdd| add.source.is_some() || add.clone_of.is_some() || !add.uploads.is_empty();
+        if let Some(add) = instances.iter().find(is_copy) {
             let right =
                 "a batch cannot import or clone instances: use gnt-backup import or gnt-instance clone";
             return Err(WireError::wrong("instances", add.name.as_str(), right));

@@ -242,6 +242,7 @@ impl Simulation {
             tags: Tags::default(),
             source,
             clone_of: None,
+            uploads: Vec::new(),
             cloud_init: Default::default(),
             os_params_private: Default::default(),
             os_params_secret: Default::default(),
