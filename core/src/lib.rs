@@ -36,6 +36,7 @@ pub mod node_access;
 pub mod notes;
 pub mod ops;
 pub mod os_image;
+pub mod ovf;
 pub mod params;
 pub mod placement;
 pub mod problems;

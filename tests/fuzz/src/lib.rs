@@ -25,6 +25,7 @@ mod master;
 mod mounts;
 mod node_requests;
 mod notifications;
+mod ovf;
 mod parameters;
 mod placement;
 mod qmp;
@@ -62,7 +63,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 32] = [
+pub const TARGETS: [Target; 33] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "ganeti", read: ganeti::read, seeds: ganeti::seeds },
@@ -82,6 +83,7 @@ pub const TARGETS: [Target; 32] = [
     Target { name: "mounts", read: mounts::read, seeds: mounts::seeds },
     Target { name: "storage", read: storage::read, seeds: storage::seeds },
     Target { name: "node-requests", read: node_requests::read, seeds: node_requests::seeds },
+    Target { name: "ovf", read: ovf::read, seeds: ovf::seeds },
     Target { name: "parameters", read: parameters::read, seeds: parameters::seeds },
     Target { name: "placement", read: placement::read, seeds: placement::seeds },
     Target { name: "qmp", read: qmp::read, seeds: qmp::seeds },

@@ -33,11 +33,12 @@ const USES: [(&str, &[&str]); 17] = [
 const REPLACEMENTS: [&str; 1] = ["replica/statistics"];
 
 /// All that `core` depends on.
-const CORE_DEPENDENCIES: [&str; 10] = [
+const CORE_DEPENDENCIES: [&str; 11] = [
     "base64",
     "configparser",
     "humantime",
     "regex-lite",
+    "roxmltree",
     "rpds",
     "serde",
     "serde_json",
