@@ -26,10 +26,10 @@ use muster_proto::{
         job_filter_service_client::JobFilterServiceClient, job_service_client::JobServiceClient,
         login_service_client::LoginServiceClient, master_service_client::MasterServiceClient,
         notification_service_client::NotificationServiceClient,
-        operation_service_client::OperationServiceClient, placement_service_client::PlacementServiceClient,
-        query_service_client::QueryServiceClient, schedule_service_client::ScheduleServiceClient,
-        summary_service_client::SummaryServiceClient, token_service_client::TokenServiceClient,
-        watcher_service_client::WatcherServiceClient,
+        operation_service_client::OperationServiceClient, ovf_service_client::OvfServiceClient,
+        placement_service_client::PlacementServiceClient, query_service_client::QueryServiceClient,
+        schedule_service_client::ScheduleServiceClient, summary_service_client::SummaryServiceClient,
+        token_service_client::TokenServiceClient, watcher_service_client::WatcherServiceClient,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -392,6 +392,10 @@ impl Master {
     /// Returns the client that uploads images.
     pub fn images(&self) -> ImageServiceClient<Line> {
         ImageServiceClient::new(self.line())
+    }
+
+    pub fn ovf(&self) -> OvfServiceClient<Line> {
+        OvfServiceClient::new(self.line())
     }
 
     pub fn backups(&self) -> BackupServiceClient<Line> {

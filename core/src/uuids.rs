@@ -67,7 +67,10 @@ fn name_of(uuid: Uuid, plan: Option<&Plan>, cluster: Option<&Cluster>) -> Option
     if let Some(Export { instance, .. }) = exports.find(|export| export.uuid == uuid) {
         return Some(format!("of {instance}"));
     }
-    let put = edits().filter_map(|edit| if let Edit::ImagePut { image } = edit { Some(image) } else { None });
+    // The image of a disk's upload is in no edit.
+    let put = plan.into_iter().flat_map(|plan| &plan.steps).filter_map(|step| {
+        if let Call::Node(_, NodeCall::ImagePublish { image, .. }) = &step.call { Some(image) } else { None }
+    });
     let mut images = put.chain(cluster.into_iter().flat_map(|cluster| cluster.images.values()));
     if let Some(image) = images.find(|image| image.uuid == uuid) {
         return Some(image.name.to_string());

@@ -19,6 +19,12 @@ impl UnpackLimit {
         UnpackLimit(if bytes_max == 0 { UNPACKED_BYTES_DEFAULT } else { bytes_max.min(UNPACKED_BYTES_MAX) })
     }
 
+    /// Returns the limit for the content of a disk, which may be full and has the metadata of its format.
+    pub fn for_disk(size_mib: u64) -> Self {
+        let bytes = size_mib.saturating_add(size_mib / 16).saturating_mul(1 << 20);
+        UnpackLimit(bytes.clamp(UNPACKED_BYTES_DEFAULT, UNPACKED_BYTES_MAX))
+    }
+
     pub fn bytes(self) -> u64 {
         self.0
     }

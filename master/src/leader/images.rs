@@ -11,7 +11,6 @@ use muster_core::{
     engine::Job,
     model::{Cluster, Node},
     names::NodeName,
-    ops::Op,
     os_image::OsImage,
 };
 use muster_host::lock;
@@ -138,34 +137,14 @@ pub(super) async fn delete(handle: &ClusterHandle, uuid: Uuid) -> Result<Output,
     Ok(Output { warnings: offline.map(warn).collect(), ..Output::default() })
 }
 
-/// Lists the uploads and images that a job leaves behind if it has not added its image or instance.
-fn leftovers(cluster: &Cluster, job: &Job) -> Vec<Uuid> {
-    // The object of the job has the UUID at position 0.
-    let (op, object) = (&job.submission.op, job.submission.context.uuid(0));
-    let is_image = |uuid: Uuid| cluster.images.values().any(|known| known.uuid == uuid);
-    let mut files = Vec::new();
-    if let Op::OsAdd(add) = op
-        && !is_image(object)
-    {
-        files.extend([add.upload, object]);
-    } else if let Op::InstanceAdd(add) = op
-        && !job.submission.dry_run
-        && cluster.instances.get(&add.name).is_none_or(|it| it.uuid != object)
-    {
-        files.extend(add.uploads.iter().map(|it| it.upload));
-    }
-    // A client can give any UUID as that of its upload.
-    files.retain(|uuid| !is_image(*uuid));
-    files
-}
-
 /// Deletes the uploads of a job that has ended without using them, and the copies of its image. Nobody waits for this.
 pub(super) fn discard_if_not_added(handle: &ClusterHandle, job: &Job, runtime: &Handle) {
     if !job.done() || !job.submission.op.properties().changes_images {
         return;
     }
     let Some(cluster) = handle.view.cluster() else { return };
-    let (handle, files) = (handle.clone(), leftovers(&cluster, job));
+    let (handle, submitted) = (handle.clone(), &job.submission);
+    let files = submitted.op.unused_uploads(&cluster, &submitted.context, submitted.dry_run);
     runtime.spawn(async move {
         for uuid in files {
             if let Err(error) = delete(&handle, uuid).await {

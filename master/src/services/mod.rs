@@ -40,6 +40,7 @@ mod login;
 mod notifications;
 mod operation;
 mod oses;
+mod ovf;
 mod permits;
 mod placement;
 mod pools;
@@ -61,9 +62,10 @@ use muster_proto::v1::{
     hook_set_service_server::HookSetServiceServer, image_service_server::ImageServiceServer,
     job_filter_service_server::JobFilterServiceServer, job_service_server::JobServiceServer,
     login_service_server::LoginServiceServer, notification_service_server::NotificationServiceServer,
-    operation_service_server::OperationServiceServer, placement_service_server::PlacementServiceServer,
-    query_service_server::QueryServiceServer, schedule_service_server::ScheduleServiceServer,
-    summary_service_server::SummaryServiceServer, watcher_service_server::WatcherServiceServer,
+    operation_service_server::OperationServiceServer, ovf_service_server::OvfServiceServer,
+    placement_service_server::PlacementServiceServer, query_service_server::QueryServiceServer,
+    schedule_service_server::ScheduleServiceServer, summary_service_server::SummaryServiceServer,
+    watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -98,6 +100,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(HookRunsServiceServer::new(hook_runs))
         .add_service(CommandServiceServer::new(command::Commands(handle.clone())))
         .add_service(ImageServiceServer::new(images::Images(handle.clone())))
+        .add_service(OvfServiceServer::new(ovf::Ovf(handle.clone())))
         .add_service(enrol::enrolment_server(&term.enrolment, &master.events))
         .add_service(enrol::token_server(&term.enrolment))
         .add_service(HealthServiceServer::new(health::Health::new(term.clone(), master.config.store())))

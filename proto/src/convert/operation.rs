@@ -3,6 +3,7 @@
 mod by_hand;
 pub mod desired;
 mod instance;
+pub mod ovf;
 mod short_forms;
 mod workflows;
 

@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 128] = [
+const TABLE: [(&str, Callers); 129] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -99,6 +99,7 @@ const TABLE: [(&str, Callers); 128] = [
     ("/muster.v1.BackupService/ExportKeys", ADMINS),
     ("/muster.v1.CommandService/RunCommand", ADMINS),
     ("/muster.v1.CommandService/CopyFile", ADMINS),
+    ("/muster.v1.OvfService/PlanOvfImport", ADMINS),
     ("/muster.v1.ImageService/CheckImageName", ADMINS),
     ("/muster.v1.ImageService/UploadImage", ADMINS),
     ("/muster.v1.ImageService/DiscardUpload", ADMINS),

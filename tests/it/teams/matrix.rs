@@ -54,7 +54,7 @@ const RULES: [(Rule, &str); 7] = [
     (
         Rule::Closed,
         "CreateToken ListPending RejectPending ArchiveJobs SetQueue PutJobFilter DeleteJobFilter \
-         SetWatcher Backup ExportKeys RunCommand CopyFile CheckImageName UploadImage \
+         SetWatcher Backup ExportKeys RunCommand CopyFile CheckImageName UploadImage PlanOvfImport \
          DiscardUpload SyncHookSet RunAgain ListHookCases Rehearse EndSessions SearchAudit \
          BeginOidcLogin Login ReportLogin Health ServerReflection MasterService \
          AgentService HookService NodeService HostShutdownService NodeImageService \

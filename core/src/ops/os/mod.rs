@@ -6,3 +6,4 @@ pub(super) mod iso;
 pub(super) mod modify;
 pub(super) mod params;
 pub(super) mod remove;
+mod unused_uploads;

@@ -46,7 +46,10 @@ fn recorded(path: &str) -> Recorded {
     match (method(path), roles_for(path).and_then(Roles::need)) {
         ("Submit", _) => Recorded::Failures,
         ("Login" | "Logout" | "ReportLogin", _) => Recorded::All,
-        ("ListPending" | "CheckImageName" | "SearchAudit" | "ListTargets" | "PlanChange", _)
+        (
+            "ListPending" | "CheckImageName" | "SearchAudit" | "ListTargets" | "PlanChange" | "PlanOvfImport",
+            _,
+        )
         | (_, None | Some(Need::Cluster(ClientRole::Reader) | Need::Somewhere(ClientRole::Reader))) => {
             Recorded::Denials
         }
