@@ -19,8 +19,13 @@ use crate::{
 const IDE_DISKS_MAX: usize = 4;
 const SATA_DISKS_MAX: usize = 6;
 /// The values with which a guest boots from its own disk, whatever the cluster's defaults are.
-const OWN_BOOT: [(&str, &str); 4] =
-    [("kernel_path", ""), ("initrd_path", ""), ("boot_order", "disk"), ("machine_layout", "muster")];
+const OWN_BOOT: [(&str, &str); 5] = [
+    ("secure_boot", "False"),
+    ("kernel_path", ""),
+    ("initrd_path", ""),
+    ("boot_order", "disk"),
+    ("machine_layout", "muster"),
+];
 
 /// The parameters that are being chosen. The user's own take precedence.
 pub(super) struct Choice<'a> {
@@ -84,15 +89,18 @@ impl<'a> Choice<'a> {
                     .to_owned(),
             );
         }
-        if machine.has_secure_boot {
-            self.losses.push("Secure Boot".to_owned());
+        if machine.has_secure_boot && self.is_uefi() {
+            self.set("secure_boot", "true");
         }
         if machine.has_tpm {
+            self.set("tpm", "true");
             self.losses
                 .push("the contents of the TPM: a disk that it unlocks needs its recovery key".to_owned());
         }
         if machine.family == Family::Windows {
             self.set("usb_mouse", "tablet");
+            self.set("hyperv", "true");
+            self.set("vmgenid", "true");
         }
         if machine.has_local_clock {
             self.set("use_localtime", "true");

@@ -96,12 +96,15 @@ fn a_missing_model_is_replaced_by_one_that_the_os_has_a_driver_for() {
         (("debian12_64", "windows11_64"), ("VirtualSCSI", "lsilogicsas"), ("\"bios\"", "\"efi\""));
     varied(&[lsi], &["=virtio-scsi-pci", "(\"lsilogicsas\"): the guest gets virtio SCSI"]);
     varied(&[lsi, ("vmware.vmci", "vmware.sata.ahci")], &["disk_type=ide", "q35"]);
-    varied(&[lsi, windows], &["disk_type=ide", "q35", "use_localtime=True", "gets SATA"]);
+    varied(&[lsi, windows], &["disk_type=ide", "q35", "use_localtime=True", "hyperv=True", "gets SATA"]);
     varied(&[efi], &["firmware=uefi", "=virtio-scsi-pci", "cannot boot"]);
     varied(&[("Type>6<", "Type>5<")], &["disk_type=ide", "machine_version=pc"]);
     varied(&[("VmxNet3", "PCNet32")], &["nic_type=paravirtual"]);
     varied(&[("VmxNet3", "PCNet32"), windows], &["nic_type=e1000,"]);
-    varied(&[efi, ("\"false\"", "\"true\""), ("vmci", "vtpm")], &["Secure Boot", "contents of the TPM"]);
+    varied(
+        &[efi, ("\"false\"", "\"true\""), ("vmci", "vtpm")],
+        &["secure_boot=True", "tpm=True", "contents of the TPM"],
+    );
 }
 
 #[test]

@@ -31,5 +31,9 @@ pub(crate) fn read(data: &[u8]) {
 }
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
-    vec![store(&["Boot0001"]), store(&["PK", "SecureBootEnable"]), [&b"MUSTRTPM\x01\0\0\0\x04"[..], &[0; 64]].concat()]
+    vec![
+        store(&["Boot0001"]),
+        store(&["PK", "SecureBootEnable"]),
+        [&b"MUSTRTPM\x01\0\0\0\x04"[..], &[0; 64]].concat(),
+    ]
 }
