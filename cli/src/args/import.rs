@@ -2,16 +2,61 @@
 
 use std::path::PathBuf;
 
-use clap::Subcommand;
-use muster_core::names::{InstanceName, NodeName};
+use clap::{Args, Subcommand};
+use muster_core::names::{InstanceName, NetworkName, NodeName, OsName};
 
-use super::{OperationFlags, values};
+use super::{NewInstance, OperationFlags, values};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ImportSource {
     /// Take over the instances of a Ganeti 3 cluster on the same hosts
     #[command(subcommand)]
     Ganeti(ImportVerb),
+    /// Create an instance from an OVA or OVF package (admin only)
+    ///
+    /// The package supplies the disks, NICs, memory, vCPUs, firmware and device models, and options override them. The command
+    /// names what it cannot carry over. With --dry-run, it transfers no disk.
+    #[command(
+        visible_alias = "ova",
+        after_help = r"Examples:
+  gnt import ovf --dry-run shop.ova shop
+  gnt import ovf -t mirror --map-network 'VM Network=lan' shop.ova shop"
+    )]
+    Ovf(Box<OvfImport>),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct OvfImport {
+    /// An OVA archive, or an OVF descriptor with its files beside it
+    pub(crate) file: PathBuf,
+    /// Put the NICs of one of the package's networks into a network of the cluster; may be repeated
+    #[arg(long, value_name = "SOURCE=NETWORK", value_parser = network_mapping, conflicts_with = "no_nics")]
+    pub(crate) map_network: Vec<(String, NetworkName)>,
+    /// Keep the package's MAC addresses
+    #[arg(long, conflicts_with = "no_nics")]
+    pub(crate) keep_macs: bool,
+    /// The machine to import, if the package has several
+    #[arg(long, value_name = "ID")]
+    pub(crate) system: Option<String>,
+    /// The deployment option, if the package has several [default: the package's]
+    #[arg(long, value_name = "ID")]
+    pub(crate) configuration: Option<String>,
+    /// Refuse a disk's file if it is larger than this, or unpacks to more [default: enough for the disk, and at least 32G]
+    #[arg(long, value_name = "SIZE", value_parser = values::size, allow_hyphen_values = true)]
+    pub(crate) max_size: Option<u64>,
+    /// Image or OS definition to record; nothing is installed [default: none]
+    #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
+    pub(crate) os: Option<OsName>,
+    #[command(flatten)]
+    pub(crate) new: NewInstance,
+    #[command(flatten)]
+    pub(crate) operation: OperationFlags,
+}
+
+fn network_mapping(text: &str) -> Result<(String, NetworkName), String> {
+    let (source, network) =
+        text.rsplit_once('=').ok_or("expected SOURCE=NETWORK, such as 'VM Network=lan'")?;
+    Ok((source.to_owned(), NetworkName::parse(network).map_err(|error| error.to_string())?))
 }
 
 #[derive(Debug, Subcommand)]

@@ -180,7 +180,7 @@ pub(crate) enum Group {
     /// The web console on this host: add, list and remove its users
     #[command(subcommand)]
     Web(WebVerb),
-    /// Moving in from Ganeti, instance by instance
+    /// Moving in from Ganeti, and the import of OVA and OVF packages
     #[command(subcommand)]
     Import(import::ImportSource),
     #[command(flatten)]

@@ -111,7 +111,7 @@ pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch
         Group::Group(verb) => group::asked(verb)?,
         Group::Network(verb) => network::asked(verb),
         Group::Storage(verb) => super::storage::asked(verb)?,
-        Group::Import(source) => super::import::asked(source),
+        Group::Import(source) => super::import::asked(source)?,
         Group::Os(verb) => os::asked(verb)?,
         Group::Project(verb) => super::project::asked(verb)?,
         Group::User(verb) => super::user::asked(verb)?,

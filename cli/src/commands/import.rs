@@ -1,4 +1,4 @@
-//! Implementation of `gnt import ganeti`.
+//! Implementation of `gnt import`, and of its verbs for Ganeti.
 
 use std::path::{Path, PathBuf};
 
@@ -36,8 +36,12 @@ const NODE_PORT: u16 = 1811;
 const API_PORT: u16 = 5080;
 
 pub(super) async fn run(connection: &ConnectionFlags, source: ImportSource) -> Result<(), Failure> {
-    let ImportSource::Ganeti(ImportVerb::Check { config, hooks_dir, json }) = source else {
-        return operation::carry_out(connection, asked(source).expect("the other verbs are operations"))
+    let verb = match source {
+        ImportSource::Ganeti(verb) => verb,
+        ImportSource::Ovf(import) => return super::ovf::run(connection, *import).await,
+    };
+    let ImportVerb::Check { config, hooks_dir, json } = verb else {
+        return operation::carry_out(connection, operations(verb).expect("the other verbs are operations"))
             .await;
     };
     let found = check(config.as_deref(), hooks_dir).map_err(Failure::Refused)?;
@@ -46,7 +50,16 @@ pub(super) async fn run(connection: &ConnectionFlags, source: ImportSource) -> R
 }
 
 /// Returns the operations that a verb asks for; `None` for one that shows something.
-pub(super) fn asked(ImportSource::Ganeti(verb): ImportSource) -> Option<OperationBatch> {
+pub(super) fn asked(source: ImportSource) -> Result<Option<OperationBatch>, Failure> {
+    match source {
+        ImportSource::Ganeti(verb) => Ok(operations(verb)),
+        ImportSource::Ovf(_) => Err(Failure::Usage(
+            "gnt import ovf has the hooks of gnt-instance add: name that command, or try the import with --dry-run".to_owned(),
+        )),
+    }
+}
+
+fn operations(verb: ImportVerb) -> Option<OperationBatch> {
     Some(match verb {
         ImportVerb::Check { .. } => return None,
         ImportVerb::Cluster { node, operation } => {

@@ -38,6 +38,7 @@ mod oidc;
 mod old_master;
 mod operation;
 mod os;
+mod ovf;
 mod placement;
 mod project;
 mod reconcile;

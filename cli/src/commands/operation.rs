@@ -228,7 +228,7 @@ async fn run_all(
 }
 
 /// Prints the IDs of submitted jobs, or follows them. `failure` is that of an earlier submission.
-async fn report(
+pub(super) async fn report(
     master: &Master,
     ids: Vec<u64>,
     several: bool,

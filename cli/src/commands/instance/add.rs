@@ -67,7 +67,7 @@ fn fill(add: &mut InstanceAdd, cluster: &ClusterInfo, image_mib: u64) -> Result<
 }
 
 /// Says where the new instance is, and how to reach it. It exists, so a failure to ask is no failure of the command.
-pub(super) async fn print_next_steps(connection: &ConnectionFlags, name: &InstanceName) {
+pub(in crate::commands) async fn print_next_steps(connection: &ConnectionFlags, name: &InstanceName) {
     let describe = async || {
         let master = Master::connect(connection).await?;
         let cluster = answer(master.queries().get_cluster(GetClusterRequest {})).await?;

@@ -6,9 +6,7 @@
 use std::{io::Read, path::Path};
 
 use muster_client::sums::{self, Algorithm, Digest};
-use muster_host::{UserFile, error_chain, hex_of};
-use muster_proto::{file_chunks::BLOCK_BYTES, v1::FileChunk};
-use sha2::{Digest as _, Sha512};
+use muster_host::{UserFile, error_chain};
 use tokio::sync::oneshot;
 
 use super::source::Source;
@@ -49,32 +47,4 @@ fn listed(sums: &Source, name: &str) -> Result<Vec<Digest>, String> {
     }
     let file = UserFile::decode(Path::new(&sums.file_name()), bytes).map_err(|error| error_chain(&error))?;
     sums::digests_of(file.text(), name).map_err(|error| error.to_string())
-}
-
-/// The verification of a SHA-512 digest over the chunks of an upload.
-pub(super) struct Sha512Check {
-    expected: Digest,
-    hasher: Sha512,
-}
-
-impl Sha512Check {
-    pub(super) fn new(expected: Digest) -> Self {
-        Sha512Check { expected, hasher: Sha512::new() }
-    }
-
-    pub(super) fn update(&mut self, chunk: &FileChunk) {
-        let zeros = usize::try_from(chunk.zeros).expect("the chunk was read into memory");
-        for start in (0..zeros).step_by(BLOCK_BYTES) {
-            self.hasher.update(&[0; BLOCK_BYTES][..BLOCK_BYTES.min(zeros - start)]);
-        }
-        self.hasher.update(&chunk.data);
-    }
-
-    pub(super) fn finish(self) -> Result<(), String> {
-        let (expected, found) = (self.expected.hex(), hex_of(&self.hasher.finalize()));
-        if expected == found {
-            return Ok(());
-        }
-        Err(format!("wrong SHA-512 digest: expected {expected}, but the file has {found}"))
-    }
 }

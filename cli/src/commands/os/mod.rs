@@ -1,10 +1,12 @@
 //! Implementation of `gnt-os`.
 
 mod add;
+pub(super) mod digest_check;
 mod digests;
 mod download;
 mod meter;
 mod source;
+pub(super) mod upload;
 
 use muster_core::ops::{OsModify, OsRemove};
 

@@ -1,16 +1,14 @@
 //! Reads the file or URL of `gnt-os add` into the messages of an upload.
 
-use std::{
-    fs::File,
-    io::{self, Read},
-};
+use std::{fs::File, io::Read};
 
 use muster_client::sums::Digest;
-use muster_proto::v1::{FileChunk, FileEnd, UploadImageRequest, upload_image_request::Part};
+use muster_core::ovf::Algorithm;
+use muster_proto::v1::UploadImageRequest;
 use percent_encoding::percent_decode_str;
 use tokio::sync::mpsc;
 
-use super::{digests::Sha512Check, download, meter::Meter};
+use super::{digest_check::DigestCheck, download, upload};
 
 /// A local path or a URL.
 #[derive(Debug, Clone)]
@@ -44,38 +42,14 @@ impl Source {
         Ok((Box::new(file), length))
     }
 
-    /// Sends all chunks, and the end if the digest is right. Stops without an error if the master ends the upload. Blocks.
+    /// Opens and sends it. Blocks.
     pub(super) fn send(
         &self,
         parts: &mpsc::Sender<UploadImageRequest>,
         sha512: Option<Digest>,
     ) -> Result<(), String> {
-        let send = |part| parts.blocking_send(UploadImageRequest { part: Some(part) }).is_ok();
-        let (mut reader, total) = self.open()?;
-        let mut meter = Meter::start(total);
-        let (mut done, mut check) = (0, sha512.map(Sha512Check::new));
-        let stopped = |done: u64, cause: &dyn ToString| {
-            let (of, cause) =
-                (total.map(|total| format!(" of {total}")).unwrap_or_default(), cause.to_string());
-            let action = if self.is_url() { "the download broke off" } else { "reading failed" };
-            format!("{action} after {done}{of} bytes: {cause}")
-        };
-        while let Some(chunk) = FileChunk::read(&mut reader).map_err(|error| stopped(done, &error))? {
-            done += chunk.file_bytes();
-            if let Some(check) = &mut check {
-                check.update(&chunk);
-            }
-            if !send(Part::Chunk(chunk)) {
-                return Ok(());
-            }
-            meter.advance(done);
-        }
-        if total.is_some_and(|total| done < total) {
-            return Err(stopped(done, &io::Error::from(io::ErrorKind::UnexpectedEof)));
-        }
-        check.map_or(Ok(()), Sha512Check::finish)?;
-        meter.finish(done);
-        send(Part::End(FileEnd { file_bytes: done }));
-        Ok(())
+        let action = if self.is_url() { "the download broke off" } else { "reading failed" };
+        let check = sha512.map(|digest| DigestCheck::new(Algorithm::Sha512, digest.hex()));
+        upload::send(parts, self.open()?, check, action)
     }
 }
