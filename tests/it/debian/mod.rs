@@ -6,6 +6,7 @@ mod cloud_image;
 mod debootstrap;
 mod iso;
 mod lab;
+mod ova;
 mod resizing;
 mod trusted_boot;
 mod vendor_forms;

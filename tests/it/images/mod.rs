@@ -7,6 +7,7 @@ mod downloads;
 mod files;
 mod installs;
 mod limits;
+mod ovf;
 mod packed;
 mod refusals;
 mod uploads;
