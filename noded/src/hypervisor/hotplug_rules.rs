@@ -28,6 +28,10 @@ pub enum HotplugError {
     NotOpen(Uuid),
     #[error("the guest runs with disk_type=ide, and IDE has no hotplug; shut the instance down first")]
     Ide,
+    #[error(
+        "the guest runs with scsi_controller_type=pvscsi, which has no safe hotplug; shut the instance down first"
+    )]
+    Pvscsi,
     #[error("the UEFI variable store and the TPM cannot be hotplugged")]
     FirmwareStore,
     #[error(
@@ -203,6 +207,10 @@ fn disk_port(guest: &GuestSpec, disk: &DiskSpec) -> Result<Option<u8>, HotplugEr
     match guest.hv.disk_type {
         DiskType::Ide => Err(HotplugError::Ide),
         DiskType::Paravirtual => Ok(Some(number)),
+        // QEMU does not migrate the address of its message ring, and then writes the event over the guest's first page.
+        DiskType::ScsiHd if guest.hv.scsi_controller_type == ScsiController::Pvscsi => {
+            Err(HotplugError::Pvscsi)
+        }
         DiskType::ScsiHd => Ok(None),
     }
 }
@@ -291,6 +299,9 @@ mod tests {
         check(&ide, &unplug(2), "IDE has no hotplug");
         check(&ide, &plug_disk(2, Slot::Port(2)), "Record");
         check(&ide, &unplug(4), "Record");
+        let pvscsi = guest(&[("disk_type", "scsi-hd"), ("scsi_controller_type", "pvscsi")]);
+        check(&pvscsi, &unplug(2), "no safe hotplug");
+        check(&pvscsi, &plug_disk(9, Slot::Port(8)), "no safe hotplug");
         let mut scsi = guest(&[("disk_type", "scsi-hd")]);
         check(&scsi, &plug_disk(9, Slot::Port(8)), "PlugDisk");
         scsi.disks.extend((20..26).map(|number| samples::disk(number, None)));

@@ -46,14 +46,14 @@ mod long {
     use super::*;
 
     #[test]
-    fn vmwares_devices_are_hotplugged_and_migrate() {
+    fn vmwares_devices_migrate_with_a_hotplugged_nic() {
         let Some(cluster) = import(2, "-t mirror -n node1:node2") else { return };
         let has = |disks: u32, nics: u32| {
             let count = "$(ls -d /sys/block/sd* | wc -l),$(ls -d /sys/class/net/e* | wc -l)";
             in_guest(&cluster, "web1", &format!("until [ {count} = {disks},{nics} ]; do sleep 1; done"));
         };
-        slowly(&cluster, "instance modify --hotplug --disk add:size=8M --net add:link=br0 web1");
-        has(4, 2);
+        slowly(&cluster, "instance modify --hotplug --net add:link=br0 web1");
+        has(3, 2);
         crate::guests::in_sync(&cluster, "web1");
         slowly(&cluster, "instance migrate -f web1");
         let read = "sync; sudo dd if=$(ls /dev/disk/by-path/*-scsi-0:0:2:0) iflag=direct count=1 | head -c 6";
