@@ -106,6 +106,8 @@ mkdir guest
 # The kernel without the part that unpacks it. Where QEMU translates, unpacking is a fifth of a boot, and more than half of a
 # reboot, which writes it over code that was translated already. A kernel that is not packed with LZ4 is taken as it is.
 packed=$(echo kernel/boot/vmlinuz-*)
+# For a guest with a TPM, whose ACPI tables the initrd of an unpacked kernel would overwrite.
+cp "$packed" guest/vmlinuz
 header() {
     od -An -t "u$2" -j "$1" -N "$2" "$packed" | tr -d ' '
 }

@@ -56,7 +56,13 @@ fn stored(path: &PathBuf) -> Option<u32> {
 
 fn with_guest() -> Cluster {
     let cluster = guests::cluster(2);
-    cluster.ok("instance add -t mirror -n node1:node2 -s 8M -m 96M -o tiny -H tpm=true --no-nics web1");
+    for folder in [1, 2].map(|node| cluster.node_dir(node).join("os")) {
+        fs::create_dir(folder.join("packed")).unwrap();
+        for (from, to) in [("vmlinuz", "kernel"), ("initrd", "initrd"), ("os.toml", "os.toml")] {
+            fs::copy(folder.join("tiny").join(from), folder.join("packed").join(to)).unwrap();
+        }
+    }
+    cluster.ok("instance add -t mirror -n node1:node2 -s 8M -m 128M -o packed -H tpm=true --no-nics web1");
     guests::booted(&cluster, 1, "web1", 1);
     cluster
 }
@@ -94,6 +100,8 @@ fn an_acknowledged_write_is_on_the_replica_and_survives_a_migration() {
 
     fs::write(volume(&cluster, "node2", "web1"), vec![7; 1 << 20]).unwrap();
     cluster.gnt("instance start web1").exits(1).says(&["both copies are damaged"]);
+    cluster.ok("instance modify -o tiny web1");
+    cluster.gnt("instance start web1").exits(1).says(&["would overwrite the ACPI tables"]);
     cluster.ok("instance start -H tpm=false web1");
 }
 
@@ -174,7 +182,7 @@ mod long {
         fs::copy(guests::folder(&cluster, 1, "web1").join("tpm/tpm2-00.permall"), &state).unwrap();
         cluster.ok("instance remove -f --shutdown-timeout 0 web1");
         cluster
-            .ok("instance add -t mirror -n node1:node2 -s 8M -m 96M -o tiny -H tpm=true --no-nics --no-start web1");
+            .ok("instance add -t mirror -n node1:node2 -s 8M -m 128M -o packed -H tpm=true --no-nics --no-start web1");
         let script =
             include_str!("../../../docs/tpm.md").split("```python\n").nth(1).unwrap().split("```").next();
         let mut python = std::process::Command::new("python3");

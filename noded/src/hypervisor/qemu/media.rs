@@ -1,6 +1,10 @@
 //! Prepares the read-only media of a guest: its kernel, its ISO images and its cloud-init seed.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs::File,
+    io::Read,
+    path::{Path, PathBuf},
+};
 
 use muster_core::{params::CdromImage, spec::GuestSpec};
 use muster_host::OpenFiles;
@@ -29,7 +33,20 @@ pub(super) fn lend_kernel(
     };
     let kernel = lend("kernel_path", &boot.kernel)?;
     let initrd = boot.initrd.as_ref().map(|initrd| lend("initrd_path", initrd)).transpose()?;
+    if guest.hv.tpm && initrd.is_some() && is_elf(&boot.kernel) {
+        // QEMU's loader for such a kernel leaves the firmware too little room for the TPM's event log.
+        let words = format!(
+            "with tpm=true, the initrd of the uncompressed kernel {} would overwrite the ACPI tables: use a vmlinuz",
+            boot.kernel.display()
+        );
+        return Err(HypervisorError::Start { instance: guest.uuid, words });
+    }
     Ok(Some(Boot { kernel, initrd, append: boot.append }))
+}
+
+fn is_elf(path: &Path) -> bool {
+    let mut magic = [0; 4];
+    File::open(path).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"\x7fELF"
 }
 
 /// Opens the images of both CD-ROM drives, and returns the paths under which QEMU finds them.
