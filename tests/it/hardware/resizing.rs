@@ -41,6 +41,17 @@ fn a_guest_grows_within_its_ceilings_and_its_quota() {
     team.refused("instance modify --runtime-memory 300M web1", "has no balloon");
 }
 
+#[test]
+fn disks_migrate_after_a_vcpu_was_added() {
+    let cluster = guests::cluster(2);
+    let options = "-B memory=96,vcpus_ceiling=4 -H disk_type=scsi-hd,scsi_controller_type=virtio-scsi-pci";
+    cluster.ok(&format!("instance add -t sharedfile -s 8M -n node1 -o tiny --no-nics {options} web1"));
+    guests::booted(&cluster, 1, "web1", 1);
+    cluster.ok("instance modify -B vcpus=2 web1").says(&["offline without its agent"]);
+    cluster.ok("instance migrate -f -n node2 web1");
+    assert_eq!(guests::shell(&cluster, "echo =$(cat /sys/devices/system/cpu/present)"), ["0-1"]);
+}
+
 mod labs {
     use super::*;
 

@@ -94,6 +94,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
     line.option("-cpu", &machine.cpu);
     memory::add(line, guest);
     line.option("-smp", topology(guest));
+    fix_queues(line, guest);
     line.flag("-nodefaults");
     line.flag("-no-user-config");
     line.option("-display", "none");
@@ -132,6 +133,17 @@ pub(in super::super) fn reboot_action(behavior: RebootBehavior) -> &'static str 
     match behavior {
         RebootBehavior::Reboot => "reset",
         RebootBehavior::Exit => "shutdown",
+    }
+}
+
+/// Sets the queues of a growable guest's disks. By default there is one for each vCPU of `-smp`, which a migration's
+/// target may have more of.
+fn fix_queues(line: &mut Line, guest: &GuestSpec) {
+    const QUEUES_MAX: u32 = 32;
+    if guest.be.vcpus_ceiling.is_some() {
+        for property in ["virtio-blk-pci.num-queues", "virtio-scsi-pci.num_queues"] {
+            line.option("-global", format!("{property}={}", guest.be.vcpus_max().min(QUEUES_MAX)));
+        }
     }
 }
 
