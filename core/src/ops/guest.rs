@@ -3,7 +3,7 @@
 use super::Refusal;
 use crate::{
     model::{Cluster, Instance},
-    params::{BeParams, HvParams, Memory, ParamChange, ParamError, ParamValue, Params},
+    params::{BeParams, Firmware, HvParams, Memory, ParamChange, ParamError, ParamValue, Params},
     recovery,
     spec::GuestSpec,
 };
@@ -20,7 +20,12 @@ pub(super) fn change_params(
 ) -> Result<Vec<String>, Refusal> {
     hv.refuse_cluster_only()?;
     be.refuse_cluster_only()?;
+    let had_secure_boot = !instance.disks.is_empty() && cluster.hv_of(instance).secure_boot;
     instance.params.hv = instance.params.hv.changed(hv)?;
+    // The firmware that Secure Boot implied stays, or the installed system would no longer boot.
+    if had_secure_boot && hv.get("firmware").is_none() && cluster.hv_of(instance).firmware == Firmware::Bios {
+        instance.params.hv = instance.params.hv.changed(&ParamChange::from_pairs([("firmware", "uefi")])?)?;
+    }
     instance.params.be = instance.params.be.changed(be)?;
     // A minmem that was set earlier follows a lower maxmem; one that is set now must not be lowered silently.
     if let Some(minmem) = be.get("minmem").and_then(Memory::parse) {

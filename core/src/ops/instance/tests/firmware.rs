@@ -122,3 +122,11 @@ fn a_start_without_a_store_warns() {
     assert!(warnings.contains("db1 has no UEFI variable store"), "{warnings}");
     assert_eq!(plan(&start, &committed(&to_uefi("db1"), &examples::cluster())).warnings, [""; 0]);
 }
+
+#[test]
+fn uefi_stays_when_secure_boot_is_turned_off() {
+    let set = |hv| InstanceModify { hv: examples::params(hv), ..modify("web1") };
+    let cluster = committed(&set("secure_boot=true"), &examples::cluster());
+    let firmware = |hv| cluster.hv_of(&after(&set(hv), &cluster)).firmware.as_str();
+    assert_eq!(["secure_boot=false", "secure_boot=false,firmware=bios"].map(firmware), ["uefi", "bios"]);
+}
