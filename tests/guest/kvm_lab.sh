@@ -6,12 +6,12 @@
 #   kvm_lab.sh up               boots both hosts, installs this build's packages, and creates a cluster; skips what is done
 #   kvm_lab.sh on N [COMMAND]   runs a line of shell, or standard input, as root on nodeN
 #   kvm_lab.sh cut N            cuts nodeN's power. Its page cache is lost, but not what its disk has accepted
-#   kvm_lab.sh boot N           powers nodeN on, and waits for systemd
+#   kvm_lab.sh boot N [CPUS]    powers nodeN on, and waits for systemd
 #   kvm_lab.sh down             cuts both, and deletes their disks
 #
 # nodeN has 192.0.2.1N on the bridge br0, whose port eth0 is cabled to the other host, and an empty /dev/vdb. eth1 only
 # carries SSH from this machine's loopback address. Both CPUs have the same model name, but only node1's has SHA.
-# node2 also has an IOMMU, a disk to pass through at 00:10.0, and a second CPU, which is offline.
+# node2 also has an IOMMU, and a disk to pass through at 00:10.0. On a host with two CPUs, guests get spurious interrupts.
 #
 # A UEFI guest under KVM aborts the emulator, and with it the host.
 set -eu
@@ -99,17 +99,17 @@ power_on() {
     more=
     if [ "$1" = 2 ]; then
         cpu=$cpu,-sha-ni
-        more="-smp 2 -device intel-iommu,intremap=on
+        more="-device intel-iommu,intremap=on
             -device virtio-blk-pci,drive=passed,addr=10.0,disable-legacy=on,iommu_platform=on"
     fi
     # Datagrams, unlike a stream, need no reconnection when the other host comes back.
     cable=local.type=unix,local.path=$host/cable,remote.type=unix,remote.path=$lab/node$((3 - $1))/cable
     # shellcheck disable=SC2086 # $more has several words.
     "$("$top/tests/guest/qemu10.sh")/bin/qemu-system-x86_64" -nodefaults -display none -daemonize -D "$host/crash.log" \
-        -accel tcg,thread=single -drive "if=none,id=passed,format=raw,file=$host/passed.raw" $more \
+        -accel tcg,thread=single -smp "${2:-1}" -drive "if=none,id=passed,format=raw,file=$host/passed.raw" $more \
         -pidfile "$host/pid" -machine q35 -cpu "$cpu" -m 2G -kernel "$image/vmlinuz" -initrd "$image/initrd" \
         -append "root=/dev/vda console=ttyS0 quiet systemd.hostname=node$1 net.ifnames=0 mitigations=off tsc=reliable \
-            no_timer_check cryptomgr.notests nowatchdog norandmaps nokaslr init_on_alloc=0 audit=0 maxcpus=1 intel_iommu=on iommu=pt \
+            no_timer_check cryptomgr.notests nowatchdog norandmaps nokaslr init_on_alloc=0 audit=0 intel_iommu=on iommu=pt \
             initcall_blacklist=ftrace_check_for_weak_functions,trace_eval_init,tracer_init_tracefs,slab_sysfs_init \
             systemd.ssh_auto=no systemd.default_timeout_start_sec=900" \
         -chardev "file,id=console,path=$host/console,append=on" -serial chardev:console -device virtio-rng-pci \
@@ -203,10 +203,10 @@ build:)
 up:) up ;;
 on:[12]) shift && on "$@" ;;
 cut:[12]) cut_power "$2" ;;
-boot:[12]) power_on "$2" && wait_for_boot "$2" ;;
+boot:[12]) power_on "$2" "${3:-1}" && wait_for_boot "$2" ;;
 down:) down ;;
 *)
-    echo "usage: tests/guest/kvm_lab.sh build | up | on N [COMMAND] | cut N | boot N | down" >&2
+    echo "usage: tests/guest/kvm_lab.sh build | up | on N [COMMAND] | cut N | boot N [CPUS] | down" >&2
     exit 2
     ;;
 esac

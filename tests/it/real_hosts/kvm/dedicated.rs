@@ -46,16 +46,18 @@ fn a_guest_writes_to_a_passed_disk_and_the_host_gets_it_back() {
 #[test]
 fn vcpus_are_pinned_and_memory_comes_from_huge_pages() {
     let Some(lab) = Lab::take() else { return };
-    let prepare = |cpu, pages| {
-        format!("echo {cpu} >/sys/devices/system/cpu/cpu1/online; sysctl vm.nr_hugepages={pages}")
+    let cut = || {
+        lab.ok(2, "sync");
+        lab.script(&["cut", "2"], "").exits(0);
     };
     let unused =
         || lab.ok(2, "awk '/^HugePages_Free/ {n=$2} /^HugePages_Rsvd/ {print n-$2}' /proc/meminfo").stdout;
-    lab.ok(2, &prepare(1, 20));
-    lab.until(1, "gnt-node info --live node2; gnt-node list -o hugepages node2 | grep -q 20");
+    cut();
+    lab.script(&["boot", "2", "2"], "").exits(0);
+    lab.ok(2, "sysctl vm.nr_hugepages=22");
+    lab.until(1, "gnt-node info --live node2; gnt-node list -o hugepages node2 | grep -q 22");
     lab.ok(1, &format!("{ADD},hugepages=2M,cpu_mask=1:0 -B vcpus=2 tiny1"));
     lab.booted(2);
-    lab.keeps_checking(2);
     let threads = "(echo '{\"execute\":\"qmp_capabilities\"}{\"execute\":\"query-cpus-fast\"}'; sleep 5) |
         socat - UNIX:$(echo /run/muster/*.o) | grep -oP '\"thread-id\": \\K[0-9]{2,}'";
     let allowed = lab.ok(
@@ -64,11 +66,12 @@ fn vcpus_are_pinned_and_memory_comes_from_huge_pages() {
     );
     assert_eq!(Vec::from_iter(allowed.stdout.lines()), ["1", "0", "0-1"]);
     lab.ok(2, &format!("grep -E '^HugetlbPages:\\s+[1-9]' /proc/{QEMU}/status"));
-    assert_eq!(unused().trim(), "4");
-    lab.on(1, &format!("{ADD},hugepages=2M tiny2")).exits(1).says(&["has 4 huge pages of 2M left"]);
+    assert_eq!(unused().trim(), "6");
+    lab.on(1, &format!("{ADD},hugepages=2M tiny2")).exits(1).says(&["has 6 huge pages of 2M left"]);
     lab.ok(1, "gnt-instance remove -f --shutdown-timeout 0 tiny1");
-    assert_eq!(unused().trim(), "20");
-    lab.ok(2, &prepare(0, 0));
+    assert_eq!(unused().trim(), "22");
+    // The next test boots it with one CPU.
+    cut();
 }
 
 #[test]
