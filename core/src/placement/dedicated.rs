@@ -60,7 +60,7 @@ pub(super) fn reserved_mib(facts: &NodeFacts) -> i64 {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Stock {
     pub(super) used: i64,
-    /// What the failure of each other node would add.
+    /// The added use after the failure of each other node.
     pub(super) standby: BTreeMap<usize, i64>,
 }
 
