@@ -41,7 +41,8 @@ const NOT_REPORTED: &str = "Not available: nodes do not report it";
 /// The fields that Ganeti does not have.
 pub(crate) const OWN: &str = "state mode port copy age version hooks_only cert_days not_reached hook_set hook_backlog blocked cpus \
     cpu_model host_memory host_disks host_addresses os_name os_version os_sp os_string kernel hypervisors qemu_version facts_age address \
-    mcommit dcommit ccommit mlimit dlimit climit cpu_use load cpu_pressure memory_pressure io_pressure overloaded";
+    mcommit dcommit ccommit mlimit dlimit climit cpu_use load cpu_pressure memory_pressure io_pressure overloaded \
+    hugepages pci_devices";
 
 /// The fields that appear only when they are asked for, beside those that Muster has no data for.
 const EXTRAS: [&str; 4] = ["group.uuid", "mnode", "master_capable", "vm_capable"];

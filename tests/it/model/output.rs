@@ -1,5 +1,6 @@
 //! Listings and `info`: YAML, origins of parameters, fields, units, order and `ganeti_compat`.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
@@ -174,6 +175,28 @@ fn os_list_has_a_row_for_each_variant() {
     );
     cluster.ok("os diagnose debian+stable").says(&["variants: stable, testing"]);
     cluster.gnt("os info debian+sid").exits(1);
+}
+
+#[test]
+fn ganeti_compat_lists_the_fields_that_ganeti_has() {
+    let Some(ganeti) = crate::web::ganeti() else { return };
+    let script = "import glob, json, sys; sys.path[:0] = glob.glob(sys.argv[1] + '/usr/share/ganeti/3.*'); \
+        from ganeti.query import ALL_FIELDS; print(json.dumps({k: list(v) for k, v in ALL_FIELDS.items()}))";
+    let mut command = Command::new(python());
+    command.args(["-c", script]).arg(ganeti);
+    let tables: Value = serde_json::from_str(&run(command).exits(0).stdout).unwrap();
+    let cluster = Cluster::up(1);
+    cluster.ok("cluster modify --ganeti-compat yes");
+    for kind in ["instance", "node", "group", "network", "job", "backup"] {
+        let table = tables[if kind == "backup" { "export" } else { kind }].as_array().unwrap();
+        let expected = BTreeSet::from_iter(table.iter().map(|name| name.as_str().unwrap()));
+        let output = cluster.ok(&format!("{kind} list-fields --no-headers")).stdout;
+        let is_generated = |name: &str| ["hv/", "be/", "disk.", "nic."].iter().any(|it| name.starts_with(it));
+        let names = output.lines().filter_map(|line| line.split(' ').next());
+        let listed = BTreeSet::from_iter(names.filter(|name| expected.contains(name) || !is_generated(name)));
+        let different = Vec::from_iter(listed.symmetric_difference(&expected));
+        assert!(different.is_empty(), "{kind}: {different:?} are missing, or not in OWN in cli/src/output");
+    }
 }
 
 #[test]
