@@ -63,7 +63,8 @@ impl<D: 'static> Devices<D> {
             let word = if def.name == "vlan" { "VLAN" } else { def.name };
             let (initial, rest) = word.split_at(1);
             let title = format!("{}{}{rest}", titles.0, initial.to_ascii_uppercase());
-            let (plural, plural_title) = (format!("{name}s"), format!("{}{word}s", titles.1));
+            let ending = if def.name.ends_with("es") { "" } else { "s" };
+            let (plural, plural_title) = (format!("{name}{ending}"), format!("{}{word}{ending}", titles.1));
             let what = format!("Parameter {}", def.name);
             self.property(
                 (&name, &title),

@@ -118,3 +118,10 @@ fn filters_match_both_spellings_of_a_keyword() {
             && holds("disk_template != file")
     );
 }
+
+#[test]
+fn a_plural_parameter_keeps_its_name_in_the_field_of_all_devices() {
+    for name in ["nic.allowed_addresses", "nic.allowed_addresses/0", "nic.modes"] {
+        assert!(instance_field(name).is_some(), "{name}");
+    }
+}
