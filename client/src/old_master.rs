@@ -1,6 +1,7 @@
 //! Support for a master of an earlier release during an upgrade. It skips the fields that it does not know, so a request
 //! that sets one is translated or refused.
 
+use muster_core::ops::Hotplug;
 use muster_host::is_older_release;
 use muster_proto::{
     convert::protocol2::new_fields,
@@ -113,9 +114,20 @@ async fn translated(master: &Master, mut request: SubmitRequest) -> Result<Submi
                 op.uuid = None;
             }
         }
+        // It resizes no running guest, and one of 0.1.0 lacks the field.
+        Some(Operation::InstanceModify(op)) if hotplug_only_resizes(op) && is_old(master).await? => {
+            op.hotplug.clear();
+        }
         _ => {}
     }
     Ok(request)
+}
+
+/// Whether a hotplug mode is set that makes no difference to disks and NICs.
+fn hotplug_only_resizes(op: &v1::InstanceModify) -> bool {
+    let applies_nic_change =
+        (op.ip.is_some() || op.network.is_some()) && op.hotplug != Hotplug::Never.as_str();
+    !op.hotplug.is_empty() && op.disks.is_empty() && op.nics.is_empty() && !applies_nic_change
 }
 
 /// Whether the removal selects the same export of its node without its UUID.
@@ -151,6 +163,21 @@ mod tests {
             let request = repair(SubmitRequest::default(), instance);
             assert_eq!((request.operation.is_some(), request.dry_run), (is_resync, is_dry_run));
         }
+    }
+
+    #[test]
+    fn an_old_master_gets_a_hotplug_mode_only_for_devices() {
+        let is_dropped = |hotplug: &str, change: fn(&mut v1::InstanceModify)| {
+            let mut op =
+                v1::InstanceModify { vcpus: Some(2), hotplug: hotplug.to_owned(), ..Default::default() };
+            change(&mut op);
+            hotplug_only_resizes(&op)
+        };
+        assert!(is_dropped("never", |_| {}) && is_dropped("required", |_| {}));
+        assert!(is_dropped("never", |op| op.ip = Some(Default::default())));
+        assert!(!is_dropped("required", |op| op.ip = Some(Default::default())));
+        assert!(!is_dropped("never", |op| op.disks.push(Default::default())));
+        assert!(!is_dropped("never", |op| op.nics.push(Default::default())));
     }
 
     #[test]

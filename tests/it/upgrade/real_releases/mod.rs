@@ -214,6 +214,7 @@ mod long {
         // An upgraded candidate follows the old master, and can't take over.
         upgrade_host(&cluster, 3, "node1, node2");
         cluster.gnt_at(3, "cluster watcher info").exits(1).says(&["no watcher", "upgrade"]);
+        cluster.gnt_at(3, "instance modify --dry-run -m 112M --no-hotplug web1").exits(0);
         cluster.gnt_at(3, "cluster verify").exits(0).says(&["still need the upgrade", ": node1, node2"]);
         cluster.gnt_at(3, "cluster master-failover -f").exits(1).says(&["older release: node1, node2"]);
         // With an upgraded majority it can, and the old candidate is left behind.
