@@ -14,7 +14,8 @@ from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
 PROGRAMS = Path(os.environ.get("MUSTER_BIN", TOP / "target/debug")).resolve()
-LIMIT_S = 180
+# Beside the daemons of other tests, building the provider can take minutes.
+LIMIT_S = 600
 # pip sees only the dependencies that tests/python/prepare.sh has downloaded.
 PIP_OFFLINE = {
     "PIP_NO_INDEX": "1",
