@@ -156,7 +156,7 @@ fn b5_turning_the_policy_off_discards_the_backlog() {
     cluster.gnt("cluster verify").does_not_say("ENODEHOOKBACKLOG");
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]
@@ -189,7 +189,10 @@ mod labs {
             assert!(page.contains(line), "{page}");
         }
         cluster.devcluster(&["start", "node3"]).exits(0);
-        wait_for("half of the delivery", || backlog(&cluster).0 < 500);
+        // The limit is on progress: on a busy machine, all of them take minutes.
+        for left in (100..1000).step_by(100).rev() {
+            wait_for("the next hundred deliveries", || backlog(&cluster).0 <= left);
+        }
         wait_for("the delivery", || backlog(&cluster) == (0, 2));
         let got: Vec<u64> = lines(&cluster, "got")
             .iter()
