@@ -182,6 +182,37 @@ mod labs {
     use super::*;
 
     #[test]
+    fn the_bench_measures_many_nodes_beside_a_baseline() {
+        let up = |nodes: &str| Cluster::with(&["--nodes", nodes, "--masters", "3", "--hooks-only"]);
+        let (cluster, baseline) = (up("5"), up("3"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
+        command.arg("--dir").arg(cluster.dir()).arg("--baseline").arg(baseline.dir());
+        command.args(["--many-nodes", "--rounds", "1"]);
+        let figures = [
+            "adding node 5",
+            "one script on each of 4 nodes",
+            "idle master",
+            "master's death",
+            "the baseline",
+        ];
+        run(command).exits(0).says(&figures);
+        assert_eq!(cluster.nodes().len(), 5);
+    }
+
+    #[test]
+    fn the_bench_measures_the_pages_of_the_console() {
+        let cluster = Cluster::up(3);
+        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
+        command.arg("--dir").arg(cluster.dir()).args(["--console", "5", "--rounds", "1"]);
+        run(command).exits(0).says(&["/console/instances", "/console/hooks/runs"]);
+        assert_eq!(cluster.instances().len(), 5);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
     fn the_bench_runs_again_after_one_that_was_killed_and_leaves_nothing_behind() {
         let cluster = Cluster::up(3);
         let bench = |rounds: &str| {
@@ -211,32 +242,5 @@ mod labs {
             assert!(cluster.jobs().iter().all(|job| job.reason != "muster-bench"));
             assert_eq!(cluster.instances().len(), 0);
         }
-    }
-
-    #[test]
-    fn the_bench_measures_many_nodes_beside_a_baseline() {
-        let up = |nodes: &str| Cluster::with(&["--nodes", nodes, "--masters", "3", "--hooks-only"]);
-        let (cluster, baseline) = (up("5"), up("3"));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
-        command.arg("--dir").arg(cluster.dir()).arg("--baseline").arg(baseline.dir());
-        command.args(["--many-nodes", "--rounds", "1"]);
-        let figures = [
-            "adding node 5",
-            "one script on each of 4 nodes",
-            "idle master",
-            "master's death",
-            "the baseline",
-        ];
-        run(command).exits(0).says(&figures);
-        assert_eq!(cluster.nodes().len(), 5);
-    }
-
-    #[test]
-    fn the_bench_measures_the_pages_of_the_console() {
-        let cluster = Cluster::up(3);
-        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
-        command.arg("--dir").arg(cluster.dir()).args(["--console", "5", "--rounds", "1"]);
-        run(command).exits(0).says(&["/console/instances", "/console/hooks/runs"]);
-        assert_eq!(cluster.instances().len(), 5);
     }
 }

@@ -303,32 +303,6 @@ fn a_repair_that_leaves_something_is_seen() {
 mod labs {
     use super::*;
 
-    /// Whatever one node answers, at any time: the master goes on, and jobs on other nodes end.
-    #[test]
-    fn one_node_that_lies_ends_no_master_and_holds_up_no_other_node() {
-        let options = Options { one_lies: true, ..Options::default() };
-        let summary = run_seeds(1, SEEDS / 2, &options, 1);
-        if let Some(failure) = summary.failures.first() {
-            let replayed = replay(failure.seed, &options);
-            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-        }
-        let succeeded = summary.outcomes.iter().filter(|(outcome, _)| outcome.ends_with(" success"));
-        let succeeded: u64 = succeeded.map(|(_, count)| count).sum();
-        assert!(succeeded >= 2 * summary.seeds, "{succeeded} jobs succeeded in {} seeds", summary.seeds);
-    }
-
-    /// Hook rules P1 to P3, and the claims on capacity, while masters and nodes are killed.
-    #[test]
-    fn p1_placement_keeps_every_promise() {
-        let options = Options { placement: true, waits: true, events: 400, ..Options::default() };
-        let summary = run_seeds(1, SEEDS / 4, &options, 1);
-        if let Some(failure) = summary.failures.first() {
-            let replayed = replay(failure.seed, &options);
-            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-        }
-        assert!(summary.outcomes["placed after a denial"] >= 5, "{:?}", summary.outcomes);
-    }
-
     #[test]
     fn post_runs_out_of_order_are_seen() {
         seen_from(1_975, Checker::PostRunsKeepTheirOrder);
@@ -351,21 +325,6 @@ mod labs {
     #[test]
     fn a_second_run_beside_the_first_is_seen() {
         seen_from(134, Checker::SecondRunWaitsForFirst);
-    }
-
-    /// Hook rules W1 to W6 and B1 to B4, while masters and nodes are killed.
-    #[test]
-    fn w5_b2_b4_deferral_and_redelivery_keep_every_promise() {
-        let options = Options { waits: true, events: 400, ..Options::default() };
-        let summary = run_seeds(1, SEEDS / 4, &options, 1);
-        if let Some(failure) = summary.failures.first() {
-            let replayed = replay(failure.seed, &options);
-            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-        }
-        let counts =
-            [summary.outcomes["deferred"], summary.outcomes["redelivered"], summary.masters, summary.deaths];
-        println!("deferrals, redeliveries, masters and deaths in {} seeds: {counts:?}", summary.seeds);
-        assert!(counts.iter().all(|count| *count >= summary.seeds / 4), "{counts:?}");
     }
 
     #[test]
@@ -405,5 +364,46 @@ mod long {
     #[test]
     fn a_missed_post_run_that_is_never_delivered_is_seen() {
         seen(Checker::MissedPostRunIsDelivered);
+    }
+
+    /// Hook rules P1 to P3, and the claims on capacity, while masters and nodes are killed.
+    #[test]
+    fn p1_placement_keeps_every_promise() {
+        let options = Options { placement: true, waits: true, events: 400, ..Options::default() };
+        let summary = run_seeds(1, SEEDS / 4, &options, 1);
+        if let Some(failure) = summary.failures.first() {
+            let replayed = replay(failure.seed, &options);
+            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+        }
+        assert!(summary.outcomes["placed after a denial"] >= 5, "{:?}", summary.outcomes);
+    }
+
+    /// Hook rules W1 to W6 and B1 to B4, while masters and nodes are killed.
+    #[test]
+    fn w5_b2_b4_deferral_and_redelivery_keep_every_promise() {
+        let options = Options { waits: true, events: 400, ..Options::default() };
+        let summary = run_seeds(1, SEEDS / 4, &options, 1);
+        if let Some(failure) = summary.failures.first() {
+            let replayed = replay(failure.seed, &options);
+            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+        }
+        let counts =
+            [summary.outcomes["deferred"], summary.outcomes["redelivered"], summary.masters, summary.deaths];
+        println!("deferrals, redeliveries, masters and deaths in {} seeds: {counts:?}", summary.seeds);
+        assert!(counts.iter().all(|count| *count >= summary.seeds / 4), "{counts:?}");
+    }
+
+    /// Whatever one node answers, at any time: the master goes on, and jobs on other nodes end.
+    #[test]
+    fn one_node_that_lies_ends_no_master_and_holds_up_no_other_node() {
+        let options = Options { one_lies: true, ..Options::default() };
+        let summary = run_seeds(1, SEEDS / 2, &options, 1);
+        if let Some(failure) = summary.failures.first() {
+            let replayed = replay(failure.seed, &options);
+            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+        }
+        let succeeded = summary.outcomes.iter().filter(|(outcome, _)| outcome.ends_with(" success"));
+        let succeeded: u64 = succeeded.map(|(_, count)| count).sum();
+        assert!(succeeded >= 2 * summary.seeds, "{succeeded} jobs succeeded in {} seeds", summary.seeds);
     }
 }

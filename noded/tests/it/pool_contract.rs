@@ -413,6 +413,17 @@ mod labs {
     }
 
     #[tokio::test]
+    async fn ext() {
+        if storage_lab::is_root() {
+            in_directory("ext", "provider=loop,", &VolumeDir::new(), "true").await;
+        }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
     async fn lvm() {
         if storage_lab::enter("lvm").is_none() {
             return;
@@ -437,13 +448,6 @@ mod labs {
                 create_old: &create_old,
             })
             .await;
-        }
-    }
-
-    #[tokio::test]
-    async fn ext() {
-        if storage_lab::is_root() {
-            in_directory("ext", "provider=loop,", &VolumeDir::new(), "true").await;
         }
     }
 }

@@ -152,6 +152,10 @@ mod labs {
         site.step("instance shutdown --timeout 0", "web1");
         site.step("instance snapshot rollback -f", "web1");
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn every_move_and_replica_of_a_running_disk_is_identical_and_as_sparse_also_after_a_full_trim() {

@@ -1,6 +1,6 @@
 //! Copies onto real thin LVM, which allocates whatever is written to it, zeros too.
 
-mod labs {
+mod long {
     use crate::{
         cluster::Cluster,
         data_paths::{fill, guest_io},

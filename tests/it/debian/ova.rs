@@ -26,22 +26,6 @@ fn import(nodes: u32, options: &str) -> Option<Cluster> {
     Some(cluster)
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn an_ova_with_a_stream_optimized_disk_boots_on_vmwares_devices() {
-        let Some(cluster) = import(1, "-t file") else { return };
-        let questions =
-            "nproc; cat /sys/class/net/eth0/address; basename $(readlink /sys/class/net/eth0/device/driver)
-            cat /sys/class/scsi_host/host0/proc_name; sudo head -c 6 /dev/disk/by-path/*-scsi-0:0:2:0";
-        assert_eq!(
-            in_guest(&cluster, "web1", questions),
-            "2\n00:50:56:00:00:0a\nvmxnet3\nvmw_pvscsi\nsecond"
-        );
-    }
-}
-
 mod long {
     use super::*;
 
@@ -58,5 +42,17 @@ mod long {
         slowly(&cluster, "instance migrate -f web1");
         let read = "sync; sudo dd if=$(ls /dev/disk/by-path/*-scsi-0:0:2:0) iflag=direct count=1 | head -c 6";
         assert_eq!(in_guest(&cluster, "web1", read), "second");
+    }
+
+    #[test]
+    fn an_ova_with_a_stream_optimized_disk_boots_on_vmwares_devices() {
+        let Some(cluster) = import(1, "-t file") else { return };
+        let questions =
+            "nproc; cat /sys/class/net/eth0/address; basename $(readlink /sys/class/net/eth0/device/driver)
+            cat /sys/class/scsi_host/host0/proc_name; sudo head -c 6 /dev/disk/by-path/*-scsi-0:0:2:0";
+        assert_eq!(
+            in_guest(&cluster, "web1", questions),
+            "2\n00:50:56:00:00:0a\nvmxnet3\nvmw_pvscsi\nsecond"
+        );
     }
 }

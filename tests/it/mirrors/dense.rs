@@ -39,7 +39,7 @@ fn cost_of_a_report(cluster: &Cluster) -> [u64; 2] {
     [0, 1].map(|index| (after[index] - before[index]) / REPORTS)
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

@@ -87,6 +87,10 @@ mod labs {
         assert!(nics(&cluster)[0].starts_with("eth0,0000:00:0c.0,"), "Ganeti's first slot");
         assert_eq!(pending(&cluster), ["be/vcpus", "hv/machine_version", "hv/root_path", "hv/kernel_args"]);
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn three_mirrored_disks_and_two_nics_keep_their_identity_and_a_fourth_disk_joins() {

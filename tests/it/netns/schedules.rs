@@ -40,12 +40,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn s2_the_primary_loses_power() {
-        let Some(site) = Site::new(P, S) else { return };
-        power_loss(site);
-    }
-
-    #[test]
     fn s2_the_primary_is_the_master_and_loses_power() {
         let Some(site) = Site::new(P, S) else { return };
         site.hosts.gnt(&[P], "cluster master-failover -f").exits(0);
@@ -307,5 +301,11 @@ mod long {
         assert!(
             guests::acknowledged(cluster, new, "shared").unwrap().0 > guests::last_ack(cluster, P, "shared")
         );
+    }
+
+    #[test]
+    fn s2_the_primary_loses_power() {
+        let Some(site) = Site::new(P, S) else { return };
+        power_loss(site);
     }
 }

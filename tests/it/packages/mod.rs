@@ -68,14 +68,6 @@ mod labs {
     fn three_hosts_follow_the_install_page_and_keep_their_guests() {
         on_hosts("site.sh");
     }
-
-    #[test]
-    fn lintian_reports_no_errors() {
-        let (_dir, packages) = packages();
-        let mut command = Command::new("lintian");
-        command.args(["--allow-root", "--fail-on", "error"]).args(packages);
-        finish(command);
-    }
 }
 
 mod long {
@@ -95,5 +87,13 @@ mod long {
         let mut command = Command::new(source("tests/it/packages/cargo_install.sh"));
         command.arg(dir.path());
         finish(command).says(&["db1 is not allowed"]);
+    }
+
+    #[test]
+    fn lintian_reports_no_errors() {
+        let (_dir, packages) = packages();
+        let mut command = Command::new("lintian");
+        command.args(["--allow-root", "--fail-on", "error"]).args(packages);
+        finish(command);
     }
 }

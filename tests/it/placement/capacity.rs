@@ -102,7 +102,7 @@ fn a_new_qemu_cluster_enforces_capacity_and_the_size_that_would_fit_does() {
     with(&format!("{fits}M")).exits(0);
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

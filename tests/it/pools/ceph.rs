@@ -226,6 +226,10 @@ mod labs {
         cluster.ok("storage modify ceph timeout=");
         cluster.ok("cluster verify");
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn snapshots_have_one_moment_and_a_guest_is_resumed_without_its_daemon() {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::terminal::{OnTerminal, assert_plain};
 use crate::guests::{booted, cluster, has_status, in_sync};
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

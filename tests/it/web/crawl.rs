@@ -89,6 +89,10 @@ mod labs {
             assert!(buttons.contains(title), "{title}: {buttons:?}");
         }
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn a_reader_finds_no_button_that_would_be_refused_and_markup_stays_text() {

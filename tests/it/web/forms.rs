@@ -104,57 +104,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn networks_and_devices_are_edited() {
-        let cluster = Cluster::up(2);
-        let web = serve(&cluster, "");
-        let Some(browser) = &Browser::logged_in(&web, "writer") else { return };
-        act(
-            browser,
-            "networks",
-            "Add network",
-            &[("name", "lan"), ("subnet", "192.0.2.0/24"), ("gateway", "192.0.2.1")],
-        );
-        act(browser, "networks/lan", "Modify", &[("reserve", "192.0.2.2, 192.0.2.3")]);
-        act(browser, "networks/lan", "Connect", &[("group", "default"), ("link", "br0")]);
-        act(
-            browser,
-            "instances",
-            "Create instance",
-            &[("name", "web1"), ("os", "none"), ("memory", "0.25G"), ("disk", "4M")],
-        );
-        let web1 = || cluster.instance("web1");
-        assert_eq!((web1().memory_mib, web1().secondaries.len()), (256, 1));
-        assert!(web1().be_params.iter().all(|it| it.name != "vcpus"), "the default stays inherited");
-
-        act(browser, "instances/web1", "Add disk", &[("size", "2M"), ("name", "data")]);
-        act(browser, "instances/web1#disks", "Remove", &[("confirm", "web1")]);
-        act(browser, "instances/web1", "Grow", &[("size", "3M")]);
-        assert_eq!(
-            Vec::from_iter(web1().disks.iter().map(|it| (it.name.as_str(), it.size_mib))),
-            [("data", 3)]
-        );
-        act(browser, "instances/web1#nics", "Edit", &[("network", "lan"), ("ip", "pool")]);
-        assert_eq!(web1().ip(), "192.0.2.4");
-        act(browser, "instances/web1#nics", "Edit", &[("ip", "192.0.2.9")]);
-        assert_eq!((web1().ip(), web1().network()), ("192.0.2.9", "lan"));
-        act(browser, "instances/web1", "Add NIC", &[("name", "second")]);
-        act(browser, "instances/web1#nics", "Remove", &[]);
-        assert_eq!(Vec::from_iter(web1().nics.iter().map(|it| it.name())), ["second"]);
-        act(browser, "instances/web1", "Add tags", &[("tags", "a b")]);
-        act(browser, "instances/web1", "Remove tags", &[("tags", "a")]);
-        assert_eq!(web1().tags, ["b"]);
-
-        act(browser, "instances/web1", "Modify", &[("memory", "0.5G")]);
-        browser.press("web1");
-        browser.see(&["512M pending"]);
-        act(browser, "instances/web1", "Apply with a reboot", &[]);
-        wait_for("the guest has the memory", || web1().running.is_some_and(|it| it.memory_mib == 512));
-        act(browser, "networks/lan", "Disconnect", &[]);
-        act(browser, "networks/lan", "Remove", &[]);
-        cluster.ok("network list").does_not_say("lan");
-    }
-
-    #[test]
     fn snapshots_backups_and_pools_are_managed() {
         let cluster = Cluster::up(1);
         cluster.ok("instance add -t file -s 2M -m 100M -n node1 -o none --no-start web1");
@@ -203,5 +152,60 @@ mod labs {
         act(browser, "instances/web2#state", "Remove", &[("confirm", "web2")]);
         act(browser, "pools/fast", "Remove", &[]);
         cluster.ok("storage list").does_not_say("fast");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn networks_and_devices_are_edited() {
+        let cluster = Cluster::up(2);
+        let web = serve(&cluster, "");
+        let Some(browser) = &Browser::logged_in(&web, "writer") else { return };
+        act(
+            browser,
+            "networks",
+            "Add network",
+            &[("name", "lan"), ("subnet", "192.0.2.0/24"), ("gateway", "192.0.2.1")],
+        );
+        act(browser, "networks/lan", "Modify", &[("reserve", "192.0.2.2, 192.0.2.3")]);
+        act(browser, "networks/lan", "Connect", &[("group", "default"), ("link", "br0")]);
+        act(
+            browser,
+            "instances",
+            "Create instance",
+            &[("name", "web1"), ("os", "none"), ("memory", "0.25G"), ("disk", "4M")],
+        );
+        let web1 = || cluster.instance("web1");
+        assert_eq!((web1().memory_mib, web1().secondaries.len()), (256, 1));
+        assert!(web1().be_params.iter().all(|it| it.name != "vcpus"), "the default stays inherited");
+
+        act(browser, "instances/web1", "Add disk", &[("size", "2M"), ("name", "data")]);
+        act(browser, "instances/web1#disks", "Remove", &[("confirm", "web1")]);
+        act(browser, "instances/web1", "Grow", &[("size", "3M")]);
+        assert_eq!(
+            Vec::from_iter(web1().disks.iter().map(|it| (it.name.as_str(), it.size_mib))),
+            [("data", 3)]
+        );
+        act(browser, "instances/web1#nics", "Edit", &[("network", "lan"), ("ip", "pool")]);
+        assert_eq!(web1().ip(), "192.0.2.4");
+        act(browser, "instances/web1#nics", "Edit", &[("ip", "192.0.2.9")]);
+        assert_eq!((web1().ip(), web1().network()), ("192.0.2.9", "lan"));
+        act(browser, "instances/web1", "Add NIC", &[("name", "second")]);
+        act(browser, "instances/web1#nics", "Remove", &[]);
+        assert_eq!(Vec::from_iter(web1().nics.iter().map(|it| it.name())), ["second"]);
+        act(browser, "instances/web1", "Add tags", &[("tags", "a b")]);
+        act(browser, "instances/web1", "Remove tags", &[("tags", "a")]);
+        assert_eq!(web1().tags, ["b"]);
+
+        act(browser, "instances/web1", "Modify", &[("memory", "0.5G")]);
+        browser.press("web1");
+        browser.see(&["512M pending"]);
+        act(browser, "instances/web1", "Apply with a reboot", &[]);
+        wait_for("the guest has the memory", || web1().running.is_some_and(|it| it.memory_mib == 512));
+        act(browser, "networks/lan", "Disconnect", &[]);
+        act(browser, "networks/lan", "Remove", &[]);
+        cluster.ok("network list").does_not_say("lan");
     }
 }
