@@ -263,31 +263,33 @@ fn meaning_of(version: HooksVersion, name: &str) -> Option<(&'static str, &'stat
 
 /// The variables that examples of one operation have beyond the common ones.
 fn own_variables(version: HooksVersion, examples: &[Prepared]) -> Vec<Variable> {
-    let all: BTreeSet<Cow<'_, str>> =
-        examples.iter().flat_map(|p| p.env.iter().map(|(name, _)| described_name(name))).collect();
-    let is_restated = |name: &str| {
-        let mut names = examples.iter().flat_map(|p| p.env_post.iter());
-        names.any(|(post, _)| post.strip_prefix("POST_").is_some_and(|post| described_name(post) == name))
-    };
-    let own = all.iter().filter(|name| !is_common(name) || is_restated(name));
-    let own = own.filter_map(|name| meaning_of(version, name));
-    let variable = |(name, meaning): (&'static str, &'static str)| {
-        let described_so =
-            |(found, value): (&str, &str)| (described_name(found) == name).then(|| value.to_owned());
-        let values: Vec<String> =
-            examples.iter().filter_map(|p| p.env.iter().find_map(described_so)).collect();
-        let is_plain = !is_one_of_many(name);
-        let is_always = values.len() == examples.len() && is_plain;
-        let example = values.into_iter().find(|value| !value.is_empty()).unwrap_or_default();
-        Variable {
+    let mut values: BTreeMap<Cow<'_, str>, Vec<&str>> = BTreeMap::new();
+    for example in examples {
+        // Of an example's NICs, disks and tags, the first one counts.
+        let mut first = BTreeMap::new();
+        for (name, value) in example.env.iter() {
+            first.entry(described_name(name)).or_insert(value);
+        }
+        for (name, value) in first {
+            values.entry(name).or_default().push(value);
+        }
+    }
+    let post = examples.iter().flat_map(|example| example.env_post.iter());
+    let restated: BTreeSet<Cow<'_, str>> =
+        post.filter_map(|(name, _)| name.strip_prefix("POST_")).map(described_name).collect();
+    values.retain(|name, _| !is_common(name) || restated.contains(name));
+    let variable = |(name, values): (Cow<'_, str>, Vec<&str>)| {
+        let (name, meaning) = meaning_of(version, &name)?;
+        let is_always = values.len() == examples.len() && !is_one_of_many(name);
+        Some(Variable {
             name,
             presence: if is_always { Presence::Always } else { Presence::Sometimes },
-            restated: is_restated(name),
-            example,
+            restated: restated.contains(name),
+            example: values.into_iter().find(|value| !value.is_empty()).unwrap_or_default().to_owned(),
             meaning,
-        }
+        })
     };
-    own.map(variable).collect()
+    values.into_iter().filter_map(variable).collect()
 }
 
 /// Gives the example cluster all that has optional variables: named NICs in a network, and a parameter without effect.
