@@ -5,6 +5,9 @@
 //! fail = "no memory left"
 //! delay_ms = 5000
 //!
+//! [mirror]
+//! hold_ms = 60000  # like a delay, but it ends when this line is removed
+//!
 //! [load]
 //! cpu_pressure = 80
 //! ```
@@ -14,12 +17,15 @@ use std::{collections::BTreeMap, fs, io, path::PathBuf, time::Duration};
 use muster_core::calls::NodeCall;
 use serde::Deserialize;
 use serde_json::json;
+use tokio::time::{sleep, timeout};
 
 use crate::load::InjectedLoad;
 
 /// An image is written.
 pub(crate) const WRITE_IMAGE: &str = "write_image";
 pub(crate) const READ_IMAGE: &str = "read_image";
+/// The interval at which a held call reads the file again.
+const HOLD_PERIOD: Duration = Duration::from_millis(20);
 
 /// The name under which a call can be made to fail: its own, as it is serialized.
 pub(crate) fn name_of(call: &NodeCall) -> String {
@@ -42,6 +48,8 @@ struct FaultTable {
     fail: Option<String>,
     #[serde(default)]
     delay_ms: u64,
+    #[serde(default)]
+    hold_ms: u64,
 }
 
 #[derive(Default, Deserialize)]
@@ -50,15 +58,6 @@ struct FaultFile {
     load: InjectedLoad,
     #[serde(flatten)]
     calls: BTreeMap<String, FaultTable>,
-}
-
-/// A fault to inject before a call is executed.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Fault {
-    /// The call waits this long first.
-    pub delay: Duration,
-    /// Then it fails with these words instead of being carried out.
-    pub fail: Option<String>,
 }
 
 /// The file that lists the injected faults.
@@ -75,14 +74,26 @@ impl Faults {
 
     /// The fault at a call. A file that can't be read or understood fails every call, and says so: a test that
     /// misspells a fault must not pass for want of it.
-    pub(crate) fn at(&self, name: &str) -> Fault {
+    fn at(&self, name: &str) -> FaultTable {
         match self.read() {
-            Ok(mut file) => {
-                let FaultTable { fail, delay_ms } = file.calls.remove(name).unwrap_or_default();
-                Fault { delay: Duration::from_millis(delay_ms), fail }
-            }
-            Err(why) => Fault { delay: Duration::ZERO, fail: Some(why) },
+            Ok(mut file) => file.calls.remove(name).unwrap_or_default(),
+            Err(why) => FaultTable { fail: Some(why), ..FaultTable::default() },
         }
+    }
+
+    /// Holds and delays a call as the file says, and then returns its injected error.
+    pub(crate) async fn inject(&self, name: &str) -> Result<(), String> {
+        let FaultTable { fail, delay_ms, hold_ms } = self.at(name);
+        if hold_ms > 0 {
+            let released = async {
+                while self.at(name).hold_ms > 0 {
+                    sleep(HOLD_PERIOD).await;
+                }
+            };
+            let _or_expired = timeout(Duration::from_millis(hold_ms), released).await;
+        }
+        sleep(Duration::from_millis(delay_ms)).await;
+        fail.map_or(Ok(()), Err)
     }
 
     /// Returns the load that the fake hypervisor simulates.
@@ -116,7 +127,7 @@ mod tests {
         let path = folder.path().join("faults.toml");
         fs::write(&path, text).unwrap();
         let fault = Faults::new(path).at(name);
-        assert_eq!(fault.delay, Duration::from_millis(delay_ms), "{text}");
+        assert_eq!(fault.delay_ms, delay_ms, "{text}");
         match (fault.fail, fail) {
             (None, None) => {}
             (Some(is), Some(part)) => assert!(is.contains(part), "{is}"),
@@ -133,7 +144,21 @@ mod tests {
         check("[guest_stopp]\ndelay_ms = 5000\n", "guest_stop", 0, Some("cannot use fault file"));
         check("[guest_stop]\ndelay = 5000\n", "guest_start", 0, Some("cannot use fault file"));
         let nowhere = Faults::new(PathBuf::from("/nonexistent/faults.toml"));
-        assert_eq!(nowhere.at(WRITE_IMAGE), Fault::default());
+        assert_eq!(nowhere.at(WRITE_IMAGE), FaultTable::default());
+    }
+
+    #[tokio::test]
+    async fn a_hold_lasts_until_it_is_removed_or_expires() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, limit) = (folder.path().join("faults.toml"), Duration::from_secs(60));
+        fs::write(&path, "[mirror]\nhold_ms = 600000\n[migration]\nhold_ms = 50\n").unwrap();
+        let faults = Faults::new(path.clone());
+        assert_eq!(timeout(limit, faults.inject("migration")).await, Ok(Ok(())));
+
+        let mut call = std::pin::pin!(faults.inject("mirror"));
+        assert!(timeout(5 * HOLD_PERIOD, &mut call).await.is_err());
+        fs::remove_file(path).unwrap();
+        assert_eq!(timeout(limit, call).await, Ok(Ok(())));
     }
 
     #[test]

@@ -22,12 +22,7 @@ use muster_proto::{
     transport::Peer,
     v1::{self, execute_event, node_service_server::NodeService, write_image_request::Part},
 };
-use tokio::{
-    runtime::Handle,
-    sync::mpsc,
-    task::spawn_blocking,
-    time::{sleep, timeout},
-};
+use tokio::{runtime::Handle, sync::mpsc, task::spawn_blocking, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -78,11 +73,10 @@ impl NodeGrpc {
 
 /// Lets an injected fault of an image call happen.
 async fn image_fault(node: &Node, name: &str, transfer: &Transfer) -> Result<(), Status> {
-    let fault = node.faults.at(name);
     tokio::select! {
         biased;
         status = transfer.told_to_end() => Err(status),
-        () = sleep(fault.delay) => fault.fail.map_or(Ok(()), |words| Err(Status::internal(words))),
+        injected = node.faults.inject(name) => injected.map_err(Status::internal),
     }
 }
 
@@ -125,14 +119,11 @@ async fn carry_out(
         turn = turn => turn,
     };
     end_sessions(node, job).await.map_err(|status| status.message().to_owned())?;
-    let fault = node.faults.at(&faults::name_of(&call));
+    let name = faults::name_of(&call);
     tokio::select! {
         biased;
         () = cancelled.cancelled() => return Err(ENDED.to_owned()),
-        () = sleep(fault.delay) => {}
-    }
-    if let Some(words) = fault.fail {
-        return Err(words);
+        injected = node.faults.inject(&name) => injected?,
     }
     let cancel = Cancel::default();
     let mut performed = spawn_blocking({
