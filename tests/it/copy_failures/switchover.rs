@@ -18,15 +18,19 @@ use crate::{
 };
 
 /// Starts a migration of web1, and returns its job once the guest is paused and only the master's word is missing.
+/// The job stays there until [`release_switchover`].
 fn reach_switchover(site: &Site, guest: &mut Guest) -> u64 {
-    site.cluster.faults(3, "[mirror]\ndelay_ms = 4000\n");
+    site.cluster.faults(3, "[mirror]\nhold_ms = 60000\n");
     let job = site.cluster.submit("instance migrate -f web1");
     wait_for("the mirror has ended", || {
         guest.monitor.execute("query-migrate", json!({}))["status"] == "pre-switchover"
             && guest.other_drivers().is_empty()
     });
-    site.cluster.faults(3, "");
     job
+}
+
+fn release_switchover(site: &Site) {
+    site.cluster.faults(3, "");
 }
 
 /// Kills the master at the switchover, and then runs `meanwhile`.
@@ -36,6 +40,7 @@ fn resumes_without_a_master(meanwhile: impl FnOnce(&Site)) {
     guest.write_extents();
     let job = reach_switchover(&site, &mut guest);
     cluster.devcluster(&["kill", "master"]).exits(0);
+    release_switchover(&site);
     meanwhile(&site);
     wait_for("the guest runs", || guest.monitor.execute("query-status", json!({}))["running"] == true);
     guest.write_some();
@@ -71,6 +76,7 @@ fn prepares_the_reverse_mirror(variant: Variant) {
         "the server must not have the source's disk yet: {open:?}"
     );
 
+    release_switchover(&site);
     assert!(settle(cluster, job), "{}", cluster.gnt(&format!("job info {job}")));
     cluster.ok(&format!("job info {job}")).says(&["the guest was paused for"]).does_not_say("warning");
     assert_eq!(processes_on(cluster, 2), servers);
@@ -111,6 +117,7 @@ mod labs {
         drop(guest);
         let target = pid(cluster, 3, "web1");
         kill_process(target, Signal::STOP).unwrap();
+        release_switchover(&site);
         wait_for("the last pass", || {
             cluster.ok(&format!("job info {job}")).stdout.contains("finish sending")
         });
@@ -149,6 +156,7 @@ mod labs {
         let (source, job) = (pid(cluster, 2, "web1"), reach_switchover(&site, &mut guest));
         let server = processes_on(cluster, 2).into_iter().find(|it| *it != source).unwrap();
         kill_process(server, Signal::KILL).unwrap();
+        release_switchover(&site);
         assert!(settle(cluster, job));
         cluster.ok(&format!("job info {job}")).does_not_say("stale");
         site.assert_intact(&mut Guest::connect(cluster, 3, 0));
