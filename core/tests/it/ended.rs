@@ -52,7 +52,7 @@ fn a_job_that_is_given_up_holds_its_locks_until_its_scripts_have_ended() {
     assert!(given_up > 10, "only {given_up}");
 }
 
-mod labs {
+mod long {
     use super::*;
 
     /// Simulator, seed 501800: a start without an undo went on, and was carried out after the next job had stopped the guest.

@@ -197,12 +197,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn a_killed_job_is_blocked_until_its_node_confirms() {
-        let blocked = kill_everywhere(Interrupt::Kill, 1) + kill_everywhere(Interrupt::KillAndRestart, 2);
-        assert!(blocked > 50, "{blocked} jobs were blocked");
-    }
-
-    #[test]
     fn a_kill_in_a_phase_of_hooks_ends_its_scripts() {
         let (mut in_pre, mut in_post) = (0, 0);
         for case in cases() {
@@ -230,5 +224,11 @@ mod long {
     #[test]
     fn a_kill_is_remembered_by_a_restarted_master() {
         kill_everywhere(Interrupt::KillAndRestart, 0);
+    }
+
+    #[test]
+    fn a_killed_job_is_blocked_until_its_node_confirms() {
+        let blocked = kill_everywhere(Interrupt::Kill, 1) + kill_everywhere(Interrupt::KillAndRestart, 2);
+        assert!(blocked > 50, "{blocked} jobs were blocked");
     }
 }

@@ -77,33 +77,6 @@ fn a_job_that_had_not_begun_ends_when_no_master_ran_for_too_long() {
     assert!(ends(0, taken_ms + limit_ms + 1));
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn a_restart_while_a_failed_job_is_undone_gives_the_same_end() {
-        for case in cases() {
-            let plan = Drive::run(&case, Faults::default()).prepared().plan.clone();
-            let Some(last) =
-                plan.steps.iter().rposition(|step| matches!(step.kind, StepKind::Undoable { .. }))
-            else {
-                continue;
-            };
-            let calls = [(last.to_string(), CallFault::FailAfter)];
-            for point in 0.. {
-                let interrupt = Some((point, Interrupt::Restart));
-                let drive =
-                    Drive::run(&case, Faults { calls: calls.clone().into(), interrupt, ..Faults::default() });
-                if !drive.interrupted {
-                    break;
-                }
-                assert!(matches!(drive.outcome(), Outcome::Error(_)), "{} point {point}", case.name);
-                drive.assert_unchanged();
-            }
-        }
-    }
-}
-
 mod long {
     use super::*;
 
@@ -171,5 +144,28 @@ mod long {
             }
         }
         assert!(done > 200 && refused > 5, "{done} done, {refused} refused");
+    }
+
+    #[test]
+    fn a_restart_while_a_failed_job_is_undone_gives_the_same_end() {
+        for case in cases() {
+            let plan = Drive::run(&case, Faults::default()).prepared().plan.clone();
+            let Some(last) =
+                plan.steps.iter().rposition(|step| matches!(step.kind, StepKind::Undoable { .. }))
+            else {
+                continue;
+            };
+            let calls = [(last.to_string(), CallFault::FailAfter)];
+            for point in 0.. {
+                let interrupt = Some((point, Interrupt::Restart));
+                let drive =
+                    Drive::run(&case, Faults { calls: calls.clone().into(), interrupt, ..Faults::default() });
+                if !drive.interrupted {
+                    break;
+                }
+                assert!(matches!(drive.outcome(), Outcome::Error(_)), "{} point {point}", case.name);
+                drive.assert_unchanged();
+            }
+        }
     }
 }

@@ -94,7 +94,7 @@ async fn a_guest_without_an_agent_port_has_no_report() {
     assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused}");
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[tokio::test]

@@ -188,18 +188,6 @@ mod labs {
     use super::*;
 
     #[tokio::test]
-    async fn ovmf_maps_all_devices_of_the_largest_guest() {
-        let host = host(16).await;
-        host.bench.call(start(with_hv(large("none", 16), "firmware=uefi nic_type=rtl8139"))).await.unwrap();
-        let log = host.bench.folder().join("console.log");
-        let tried =
-            || Some(String::from_utf8_lossy(&fs::read(&log).ok()?).matches("BdsDxe: failed to load").count());
-        // OVMF needs some 30 s of CPU time for these devices. Beside labs of a higher priority, it gets a fraction of a core.
-        wait_within(4 * BOOT_LIMIT, async || (tried()? >= 16).then_some(())).await;
-        all_regions_are_mapped(&host, "firmware=uefi");
-    }
-
-    #[tokio::test]
     async fn linux_finds_sixteen_disks_and_eight_nics_in_order() {
         let host = host(16).await;
         host.bench.call(start(large("small", 16))).await.unwrap();
@@ -210,5 +198,21 @@ mod labs {
         );
         console.says(&(0..16).map(|port| disk(0, port).serial).collect::<String>()).await;
         console.says(&(16..24).map(|port| nic(port).mac).collect::<Vec<_>>().join(" ")).await;
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn ovmf_maps_all_devices_of_the_largest_guest() {
+        let host = host(16).await;
+        host.bench.call(start(with_hv(large("none", 16), "firmware=uefi nic_type=rtl8139"))).await.unwrap();
+        let log = host.bench.folder().join("console.log");
+        let tried =
+            || Some(String::from_utf8_lossy(&fs::read(&log).ok()?).matches("BdsDxe: failed to load").count());
+        // OVMF needs some 30 s of CPU time for these devices. Beside labs of a higher priority, it gets a fraction of a core.
+        wait_within(4 * BOOT_LIMIT, async || (tried()? >= 16).then_some(())).await;
+        all_regions_are_mapped(&host, "firmware=uefi");
     }
 }

@@ -89,6 +89,48 @@ mod labs {
     use super::*;
 
     #[tokio::test]
+    async fn a_guest_that_hangs_is_ended_and_one_without_a_record_is_found() {
+        let mut bench = Bench::start().await;
+        bench.call(disk_create()).await.unwrap();
+        bench.call(start(Guest { generation: 3, ..guest("none") })).await.unwrap();
+        let pid = bench.pid().await;
+        // A parameter of a newer release must not make the guest look stale.
+        bench.program.kill();
+        let record = std::fs::read_to_string(bench.folder().join("guest.json")).unwrap();
+        std::fs::write(bench.folder().join("guest.json"), record.replace("maxmem", "unknown")).unwrap();
+        bench.program.begin().await;
+        let state = bench.program.state().await.guests.remove(0);
+        assert_eq!((state.state(), state.generation, state.spec.len()), (RunState::Running, 3, 0));
+        // Whatever the daemon has recorded: the process tells that the guest runs.
+        bench.program.kill();
+        std::fs::write(bench.folder().join("guest.json"), "{").unwrap();
+        bench.program.begin().await;
+        bench.is(RunState::Running).await;
+        bench.call(idle()).await.unwrap();
+        assert_eq!(bench.processes(), [pid]);
+        kill_process(Pid::from_raw(pid).unwrap(), Signal::STOP).unwrap();
+        bench.call(stop(0)).await.unwrap();
+        bench.nothing_is_left().await;
+
+        // A daemon that died before it had started QEMU leaves a record, and nothing that runs.
+        bench.call(idle()).await.unwrap();
+        let pid = bench.pid().await;
+        bench.program.kill();
+        kill(pid);
+        wait_for(async || bench.processes().is_empty().then_some(())).await;
+        bench.program.begin().await;
+        bench.is(RunState::Crashed).await;
+        bench.call(idle()).await.unwrap();
+        bench.is(RunState::Running).await;
+        bench.call(stop(0)).await.unwrap();
+        bench.nothing_is_left().await;
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
     async fn a_guest_boots_outlives_the_daemon_starts_anew_and_shuts_down() {
         let mut bench = Bench::start().await;
         bench.call(disk_create()).await.unwrap();
@@ -158,44 +200,6 @@ mod labs {
         bench.is(RunState::Running).await;
         kill(bench.pid().await);
         bench.is(RunState::Crashed).await;
-        bench.call(stop(0)).await.unwrap();
-        bench.nothing_is_left().await;
-    }
-
-    #[tokio::test]
-    async fn a_guest_that_hangs_is_ended_and_one_without_a_record_is_found() {
-        let mut bench = Bench::start().await;
-        bench.call(disk_create()).await.unwrap();
-        bench.call(start(Guest { generation: 3, ..guest("none") })).await.unwrap();
-        let pid = bench.pid().await;
-        // A parameter of a newer release must not make the guest look stale.
-        bench.program.kill();
-        let record = std::fs::read_to_string(bench.folder().join("guest.json")).unwrap();
-        std::fs::write(bench.folder().join("guest.json"), record.replace("maxmem", "unknown")).unwrap();
-        bench.program.begin().await;
-        let state = bench.program.state().await.guests.remove(0);
-        assert_eq!((state.state(), state.generation, state.spec.len()), (RunState::Running, 3, 0));
-        // Whatever the daemon has recorded: the process tells that the guest runs.
-        bench.program.kill();
-        std::fs::write(bench.folder().join("guest.json"), "{").unwrap();
-        bench.program.begin().await;
-        bench.is(RunState::Running).await;
-        bench.call(idle()).await.unwrap();
-        assert_eq!(bench.processes(), [pid]);
-        kill_process(Pid::from_raw(pid).unwrap(), Signal::STOP).unwrap();
-        bench.call(stop(0)).await.unwrap();
-        bench.nothing_is_left().await;
-
-        // A daemon that died before it had started QEMU leaves a record, and nothing that runs.
-        bench.call(idle()).await.unwrap();
-        let pid = bench.pid().await;
-        bench.program.kill();
-        kill(pid);
-        wait_for(async || bench.processes().is_empty().then_some(())).await;
-        bench.program.begin().await;
-        bench.is(RunState::Crashed).await;
-        bench.call(idle()).await.unwrap();
-        bench.is(RunState::Running).await;
         bench.call(stop(0)).await.unwrap();
         bench.nothing_is_left().await;
     }

@@ -136,6 +136,66 @@ mod labs {
     use super::*;
 
     #[tokio::test]
+    async fn a_writing_guest_moves_with_its_mirrored_disk_and_no_record_is_lost() {
+        let ca = new_ca();
+        let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
+        one.disk(2).await;
+        two.disk(12).await;
+        one.bench.call(start(guest("small"))).await.unwrap();
+        one.bench.booted(1).await;
+        let mut console = one.bench.console().await.unwrap();
+        console.enter("record on");
+        console.says("ACK 3").await;
+        let there = || Guest { generation: 1, disks: vec![disk(12, 0)], ..guest("small") };
+        let port = two.receive(there(), "node1").await.unwrap();
+        let refused = one.send(&two, port).await.unwrap_err();
+        assert!(refused.contains("0 of its 1 disks have a mirror in sync"), "{refused}");
+        two.bench.call(stop(0)).await.unwrap();
+        let copy = (12, two.serve(12, "node1").await.unwrap());
+        one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
+
+        // Given up when its mirrors have ended, the guest goes on without them.
+        let port = two.receive(there(), "node1").await.unwrap();
+        one.send(&two, port).await.unwrap();
+        one.cancel().await.unwrap();
+        one.is(12, MirrorStatus::Broken).await;
+        one.clean(12).await.unwrap_err();
+        two.bench.call(stop(0)).await.unwrap();
+        one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
+
+        let port = two.receive(there(), "node1").await.unwrap();
+        one.send(&two, port).await.unwrap();
+        let stopped = Instant::now();
+        two.release(12).await.unwrap();
+        one.finish().await.unwrap();
+        one.clean(12).await.unwrap();
+        one.is_same(2, &two, 12);
+        let before = one.records(2);
+        let copy = (2, one.serve(2, "node2").await.unwrap());
+        two.mirror(12, &one, copy, MirrorSync::Same).await.unwrap();
+        two.resume().await.unwrap();
+        println!("the guest stood still for {} ms at most", stopped.elapsed().as_millis());
+        drop(console);
+        let mut console = two.bench.console().await.unwrap();
+        // The console shows what comes after it was opened.
+        let next = two.records(12) + 2;
+        assert!(next > before);
+        console.says(&format!("ACK {next}\r")).await;
+        assert_eq!(two.check(2).await, MirrorStatus::Ready);
+        console.enter("record off; echo do$((0))ne; record count");
+        console.says("do0ne").await;
+        two.bench.call(stop(120_000)).await.unwrap();
+        two.clean(2).await.unwrap();
+        one.release(2).await.unwrap();
+        two.is_same(12, &one, 2);
+        assert!(two.records(12) >= next);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
     async fn a_guest_moves_with_its_console_and_stays_where_it_is_when_that_fails() {
         let ca = new_ca();
         let (one, mut two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
@@ -211,61 +271,5 @@ mod labs {
         two.bench.program.hello(epoch(5), present(2)).await.unwrap();
         assert_eq!(two.bench.processes(), Vec::<i32>::new());
         assert_eq!(names(&two.bench.program.path("state_dir/node/qemu")), Vec::<String>::new());
-    }
-
-    #[tokio::test]
-    async fn a_writing_guest_moves_with_its_mirrored_disk_and_no_record_is_lost() {
-        let ca = new_ca();
-        let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
-        one.disk(2).await;
-        two.disk(12).await;
-        one.bench.call(start(guest("small"))).await.unwrap();
-        one.bench.booted(1).await;
-        let mut console = one.bench.console().await.unwrap();
-        console.enter("record on");
-        console.says("ACK 3").await;
-        let there = || Guest { generation: 1, disks: vec![disk(12, 0)], ..guest("small") };
-        let port = two.receive(there(), "node1").await.unwrap();
-        let refused = one.send(&two, port).await.unwrap_err();
-        assert!(refused.contains("0 of its 1 disks have a mirror in sync"), "{refused}");
-        two.bench.call(stop(0)).await.unwrap();
-        let copy = (12, two.serve(12, "node1").await.unwrap());
-        one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
-
-        // Given up when its mirrors have ended, the guest goes on without them.
-        let port = two.receive(there(), "node1").await.unwrap();
-        one.send(&two, port).await.unwrap();
-        one.cancel().await.unwrap();
-        one.is(12, MirrorStatus::Broken).await;
-        one.clean(12).await.unwrap_err();
-        two.bench.call(stop(0)).await.unwrap();
-        one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
-
-        let port = two.receive(there(), "node1").await.unwrap();
-        one.send(&two, port).await.unwrap();
-        let stopped = Instant::now();
-        two.release(12).await.unwrap();
-        one.finish().await.unwrap();
-        one.clean(12).await.unwrap();
-        one.is_same(2, &two, 12);
-        let before = one.records(2);
-        let copy = (2, one.serve(2, "node2").await.unwrap());
-        two.mirror(12, &one, copy, MirrorSync::Same).await.unwrap();
-        two.resume().await.unwrap();
-        println!("the guest stood still for {} ms at most", stopped.elapsed().as_millis());
-        drop(console);
-        let mut console = two.bench.console().await.unwrap();
-        // The console shows what comes after it was opened.
-        let next = two.records(12) + 2;
-        assert!(next > before);
-        console.says(&format!("ACK {next}\r")).await;
-        assert_eq!(two.check(2).await, MirrorStatus::Ready);
-        console.enter("record off; echo do$((0))ne; record count");
-        console.says("do0ne").await;
-        two.bench.call(stop(120_000)).await.unwrap();
-        two.clean(2).await.unwrap();
-        one.release(2).await.unwrap();
-        two.is_same(12, &one, 2);
-        assert!(two.records(12) >= next);
     }
 }

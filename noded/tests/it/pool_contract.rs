@@ -395,29 +395,6 @@ mod labs {
             in_directory("file", "", Mounted(&dir).0, &format!("filefrag -v {dir}/$id | grep shared")).await;
         }
     }
-
-    #[tokio::test]
-    async fn rbd() {
-        let Some(params) = storage_lab::ceph() else { return };
-        let create_old =
-            "(echo precious; cat /dev/zero) | head -c 8M | rbd import --no-progress - muster/old";
-        let list = "rados -p muster ls | grep -vE '^rbd_(directory|info|trash)$' || true";
-        contract(Subject {
-            kind: "rbd",
-            params: &params,
-            list,
-            create_old,
-            is_clone: "rbd info muster/$id | grep parent:",
-        })
-        .await;
-    }
-
-    #[tokio::test]
-    async fn ext() {
-        if storage_lab::is_root() {
-            in_directory("ext", "provider=loop,", &VolumeDir::new(), "true").await;
-        }
-    }
 }
 
 mod long {
@@ -449,5 +426,28 @@ mod long {
             })
             .await;
         }
+    }
+
+    #[tokio::test]
+    async fn ext() {
+        if storage_lab::is_root() {
+            in_directory("ext", "provider=loop,", &VolumeDir::new(), "true").await;
+        }
+    }
+
+    #[tokio::test]
+    async fn rbd() {
+        let Some(params) = storage_lab::ceph() else { return };
+        let create_old =
+            "(echo precious; cat /dev/zero) | head -c 8M | rbd import --no-progress - muster/old";
+        let list = "rados -p muster ls | grep -vE '^rbd_(directory|info|trash)$' || true";
+        contract(Subject {
+            kind: "rbd",
+            params: &params,
+            list,
+            create_old,
+            is_clone: "rbd info muster/$id | grep parent:",
+        })
+        .await;
     }
 }
