@@ -10,8 +10,13 @@ use crate::{
 };
 
 fn pytest(file: &str) {
+    pytest_matching(file, "");
+}
+
+/// Runs the tests that match an expression of pytest's `-k`. It fails if none does.
+fn pytest_matching(file: &str, keywords: &str) {
     let mut command = Command::new(python());
-    command.args(["-B", "-m", "pytest"]).arg(tests_dir().join("clients").join(file));
+    command.args(["-B", "-m", "pytest", "-k", keywords]).arg(tests_dir().join("clients").join(file));
     let status = command.env("MUSTER_BIN", devcluster_program().parent().unwrap()).status().unwrap();
     assert!(status.success(), "{file} has failed ({status})");
 }
@@ -62,12 +67,26 @@ mod labs {
 
     #[test]
     fn ansible() {
-        pytest("test_ansible.py");
+        pytest_matching("test_ansible.py", "the_manuals or ansible_doc");
     }
 
     #[test]
     fn ansible_inventory() {
         pytest("test_ansible_inventory.py");
+    }
+
+    #[test]
+    fn opentofu() {
+        pytest_matching("test_opentofu.py", "the_manuals or only_on_request");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn ansible() {
+        pytest("test_ansible.py");
     }
 
     #[test]
