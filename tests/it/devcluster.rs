@@ -182,24 +182,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn the_bench_measures_many_nodes_beside_a_baseline() {
-        let up = |nodes: &str| Cluster::with(&["--nodes", nodes, "--masters", "3", "--hooks-only"]);
-        let (cluster, baseline) = (up("5"), up("3"));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
-        command.arg("--dir").arg(cluster.dir()).arg("--baseline").arg(baseline.dir());
-        command.args(["--many-nodes", "--rounds", "1"]);
-        let figures = [
-            "adding node 5",
-            "one script on each of 4 nodes",
-            "idle master",
-            "master's death",
-            "the baseline",
-        ];
-        run(command).exits(0).says(&figures);
-        assert_eq!(cluster.nodes().len(), 5);
-    }
-
-    #[test]
     fn the_bench_measures_the_pages_of_the_console() {
         let cluster = Cluster::up(3);
         let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
@@ -242,5 +224,23 @@ mod long {
             assert!(cluster.jobs().iter().all(|job| job.reason != "muster-bench"));
             assert_eq!(cluster.instances().len(), 0);
         }
+    }
+
+    #[test]
+    fn the_bench_measures_many_nodes_beside_a_baseline() {
+        let up = |nodes: &str| Cluster::with(&["--nodes", nodes, "--masters", "3", "--hooks-only"]);
+        let (cluster, baseline) = (up("5"), up("3"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
+        command.arg("--dir").arg(cluster.dir()).arg("--baseline").arg(baseline.dir());
+        command.args(["--many-nodes", "--rounds", "1"]);
+        let figures = [
+            "adding node 5",
+            "one script on each of 4 nodes",
+            "idle master",
+            "master's death",
+            "the baseline",
+        ];
+        run(command).exits(0).says(&figures);
+        assert_eq!(cluster.nodes().len(), 5);
     }
 }

@@ -399,6 +399,10 @@ mod labs {
         assert_eq!(repaired.iter().map(|node| node.2).collect::<Vec<_>>(), [false, true, false]);
         sets.cluster.ok("hooks diff");
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn a_node_killed_in_the_middle_of_a_sync_has_the_old_set_or_the_new() {

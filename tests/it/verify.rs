@@ -131,7 +131,7 @@ fn a_live_list_tells_of_what_was_done_while_it_waited() {
     panic!("only {seen} of {LISTS_TRIED_MAX} lists waited for as long as a failover takes");
 }
 
-mod labs {
+mod long {
     use super::*;
 
     /// `verify` reads jobs, nodes and the configuration one after another, so they can disagree about work in

@@ -15,35 +15,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn a_large_guest_has_time_to_flush_before_it_is_frozen() {
-        if !is_root() {
-            return;
-        }
-        // Only the node takes the guest for large.
-        let (cluster, program) = (guests::cluster(2), "qemu-system-x86_64");
-        let bin = cluster.dir().join("smaller");
-        wrapper(&bin, program, &format!("exec /usr/bin/{program} \"$@\" -m size=128M"));
-        restart_node(&cluster, 2, &prefer(&bin));
-        let add = "instance add -t file -n node2 -s 16M -m 256G -o tiny --ignore-capacity --ignore-ipolicy";
-        cluster.ok(&format!("{add} --no-start web1"));
-        sh(&format!("mkfs.ext4 -q {}", disk_files(&cluster, "web1")[0].display()));
-        cluster.ok("instance start web1");
-        booted(&cluster, 2, "web1", 1);
-        // Longer than a small guest may be held in all.
-        let hook = r"#!/bin/sh\n[ $1 = thaw ] || sleep 62\n";
-        in_guest(
-            &cluster,
-            &format!(
-                "printf '{hook}' >/hook; chmod +x /hook; agent -F/hook; mkdir /m; mount -t ext4 /dev/vda /m"
-            ),
-        );
-        let job = cluster.submit("instance snapshot create web1 slow");
-        assert!(settle(&cluster, job), "{}", cluster.gnt(&format!("job info {job}")));
-        assert_eq!(list(&cluster, "instance snapshot list", "consistency"), "frozen");
-        in_guest(&cluster, "echo thawed >/m/file && sync");
-    }
-
-    #[test]
     fn file_systems_are_frozen_and_never_stay_so() {
         let cluster = guests::cluster(2);
         cluster.ok("instance add -t file -n node2 -s 16M -m 128M -o tiny --no-start web1");
@@ -107,5 +78,38 @@ mod labs {
             assert!(!sh(&format!("dumpe2fs -h {}", image.display())).contains("needs_recovery"));
             assert_eq!(sh(&format!("debugfs -R 'cat file' {}", image.display())), content);
         }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_large_guest_has_time_to_flush_before_it_is_frozen() {
+        if !is_root() {
+            return;
+        }
+        // Only the node takes the guest for large.
+        let (cluster, program) = (guests::cluster(2), "qemu-system-x86_64");
+        let bin = cluster.dir().join("smaller");
+        wrapper(&bin, program, &format!("exec /usr/bin/{program} \"$@\" -m size=128M"));
+        restart_node(&cluster, 2, &prefer(&bin));
+        let add = "instance add -t file -n node2 -s 16M -m 256G -o tiny --ignore-capacity --ignore-ipolicy";
+        cluster.ok(&format!("{add} --no-start web1"));
+        sh(&format!("mkfs.ext4 -q {}", disk_files(&cluster, "web1")[0].display()));
+        cluster.ok("instance start web1");
+        booted(&cluster, 2, "web1", 1);
+        // Longer than a small guest may be held in all.
+        let hook = r"#!/bin/sh\n[ $1 = thaw ] || sleep 62\n";
+        in_guest(
+            &cluster,
+            &format!(
+                "printf '{hook}' >/hook; chmod +x /hook; agent -F/hook; mkdir /m; mount -t ext4 /dev/vda /m"
+            ),
+        );
+        let job = cluster.submit("instance snapshot create web1 slow");
+        assert!(settle(&cluster, job), "{}", cluster.gnt(&format!("job info {job}")));
+        assert_eq!(list(&cluster, "instance snapshot list", "consistency"), "frozen");
+        in_guest(&cluster, "echo thawed >/m/file && sync");
     }
 }

@@ -73,36 +73,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn snapshots_of_a_writing_guest_and_rollbacks() {
-        let (cluster, mut moments) = (guests::cluster(3), Vec::new());
-        writer::start(&cluster, 2, "-t file -n node2");
-        let deaths = at_each_step(&cluster, "instance snapshot create web1", &["node2"], |job| {
-            moments.push(writer::during(&cluster, 2, || assert!(job())))
-        });
-        assert!(deaths >= 2, "{deaths}");
-        cluster.ok("instance shutdown --timeout 0 web1");
-        cluster.ok("instance modify -t mirror -n node3 web1");
-        let rollbacks = Vec::from_iter(
-            cluster
-                .instance("web1")
-                .snapshots
-                .iter()
-                .map(|it| format!("instance snapshot rollback -f web1 {}", it.name)),
-        );
-        let deaths = at_each_step(&cluster, &rollbacks[0], &["node2", "node3"], |job| {
-            write(&cluster, 5, 9);
-            assert!(job());
-            assert_moment(&disks(&cluster, "web1"), &moments[0]);
-            guests::copies_are_identical(&cluster, "web1");
-        });
-        assert!(deaths >= 12, "{deaths}");
-        for (rollback, rounds) in rollbacks.iter().zip(&moments) {
-            cluster.ok(rollback);
-            assert_moment(&disks(&cluster, "web1"), rounds);
-        }
-    }
-
-    #[test]
     fn a_node_daemon_in_the_middle_of_copies_and_of_a_merge() {
         let cluster = Cluster::up(3);
         cluster.ok("instance add -t file -n node2 -s 64M -o none --no-start web1");
@@ -183,5 +153,35 @@ mod long {
             );
         }
         assert_eq!(guests::boots(&cluster, 2, "web1"), 1);
+    }
+
+    #[test]
+    fn snapshots_of_a_writing_guest_and_rollbacks() {
+        let (cluster, mut moments) = (guests::cluster(3), Vec::new());
+        writer::start(&cluster, 2, "-t file -n node2");
+        let deaths = at_each_step(&cluster, "instance snapshot create web1", &["node2"], |job| {
+            moments.push(writer::during(&cluster, 2, || assert!(job())))
+        });
+        assert!(deaths >= 2, "{deaths}");
+        cluster.ok("instance shutdown --timeout 0 web1");
+        cluster.ok("instance modify -t mirror -n node3 web1");
+        let rollbacks = Vec::from_iter(
+            cluster
+                .instance("web1")
+                .snapshots
+                .iter()
+                .map(|it| format!("instance snapshot rollback -f web1 {}", it.name)),
+        );
+        let deaths = at_each_step(&cluster, &rollbacks[0], &["node2", "node3"], |job| {
+            write(&cluster, 5, 9);
+            assert!(job());
+            assert_moment(&disks(&cluster, "web1"), &moments[0]);
+            guests::copies_are_identical(&cluster, "web1");
+        });
+        assert!(deaths >= 12, "{deaths}");
+        for (rollback, rounds) in rollbacks.iter().zip(&moments) {
+            cluster.ok(rollback);
+            assert_moment(&disks(&cluster, "web1"), rounds);
+        }
     }
 }

@@ -66,8 +66,27 @@ fn a_guest_without_a_store_gets_a_temporary_one_and_migrates() {
     in_sync(&cluster, "web1");
 }
 
-mod labs {
+mod long {
     use super::*;
+
+    #[test]
+    fn a_store_on_shared_storage_migrates() {
+        let cluster = cluster(2);
+        let mut direct = fs::File::options();
+        direct.write(true).create(true).custom_flags(libc::O_DIRECT);
+        // Some file systems lack direct I/O.
+        let cache = if direct.open(cluster.dir().join("probe")).is_ok() { "none" } else { "writeback" };
+        let hv = format!("firmware=uefi,disk_cache={cache}");
+        cluster.ok(&format!(
+            "instance add -t sharedfile -n node1 -s 16M -m 256M -o none --no-nics -H {hv} web1"
+        ));
+        prints(&cluster, 1, "Shell> ");
+        set_variable(&cluster, "One", "first");
+        cluster.ok("instance migrate -f -n node2 web1");
+        set_variable(&cluster, "Two", "second");
+        let store = store_in(&cluster.dir().join("shared"));
+        assert!(holds(&store, "first") && holds(&store, "second"));
+    }
 
     #[test]
     fn variables_follow_migration_export_import_and_failover() {
@@ -100,28 +119,5 @@ mod labs {
         prints(&cluster, 1, "Shell> ");
         ask(&cluster, "web1", &format!("dmpstore One -guid {GUID}\r"), "first");
         ask(&cluster, "web1", &format!("dmpstore Two -guid {GUID}\r"), "second");
-    }
-}
-
-mod long {
-    use super::*;
-
-    #[test]
-    fn a_store_on_shared_storage_migrates() {
-        let cluster = cluster(2);
-        let mut direct = fs::File::options();
-        direct.write(true).create(true).custom_flags(libc::O_DIRECT);
-        // Some file systems lack direct I/O.
-        let cache = if direct.open(cluster.dir().join("probe")).is_ok() { "none" } else { "writeback" };
-        let hv = format!("firmware=uefi,disk_cache={cache}");
-        cluster.ok(&format!(
-            "instance add -t sharedfile -n node1 -s 16M -m 256M -o none --no-nics -H {hv} web1"
-        ));
-        prints(&cluster, 1, "Shell> ");
-        set_variable(&cluster, "One", "first");
-        cluster.ok("instance migrate -f -n node2 web1");
-        set_variable(&cluster, "Two", "second");
-        let store = store_in(&cluster.dir().join("shared"));
-        assert!(holds(&store, "first") && holds(&store, "second"));
     }
 }

@@ -102,36 +102,32 @@ fn a_migration_waits_for_a_slow_flush() {
     waits_for_the_flush("instance migrate -f web1", 3);
 }
 
+const LOCAL: &str = "-t file -n node2 -s 80M";
+const CHANGE_POOL: &str = "instance modify --disk 0:pool=other web1";
+
+fn cancel_waits_for_the_flush(directory: &str) {
+    let Some((site, mut guest)) = dirty_guest(LOCAL) else { return };
+    guest.add_brake();
+    let job = site.cluster.submit(CHANGE_POOL);
+    guest.write_until("the copy has begun", Guest::is_copying);
+    guest.drain();
+    let flush = SlowFlush::of(&site, directory);
+    let cancel = site.cluster.begin(&format!("job cancel --kill {job}"));
+    flush.lasts(FLUSH_TIME);
+    cancel.finish().exits(0);
+    assert!(site.cluster.job_end(job).failed_undos.is_empty() && !settle(&site.cluster, job));
+    site.cluster.gnt(&format!("job info {job}")).does_not_say("no answer");
+    assert_eq!(fs::read_dir(site.other_pool()).unwrap().count(), 0);
+    site.assert_intact(&mut guest);
+}
+
 mod labs {
     use super::{super::Operation, *};
     use crate::mirrors::hung_disk::Disk;
 
-    const LOCAL: &str = "-t file -n node2 -s 80M";
-    const CHANGE_POOL: &str = "instance modify --disk 0:pool=other web1";
-
     #[test]
     fn a_backup_waits_for_a_slow_flush() {
         waits_for_the_flush("backup export -n node1 --incremental web1", 2);
-    }
-
-    #[test]
-    fn a_snapshot_waits_for_a_slow_flush() {
-        waits_for_the_flush("instance snapshot create web1 saved", 2);
-    }
-
-    #[test]
-    fn a_growth_waits_for_a_slow_flush() {
-        waits_for_the_flush("instance grow-disk web1 0 8M", 2);
-    }
-
-    #[test]
-    fn the_removal_of_a_mirror_waits_for_a_slow_flush() {
-        waits_for_the_flush("instance modify -t file web1", 2);
-    }
-
-    #[test]
-    fn a_change_of_secondary_waits_for_a_slow_flush() {
-        waits_for_the_flush("instance replace-disks -n node1 web1", 2);
     }
 
     #[test]
@@ -173,22 +169,10 @@ mod labs {
         assert!(disk.fsfreeze("--unfreeze"));
         site.assert_intact(&mut guest);
     }
+}
 
-    fn cancel_waits_for_the_flush(directory: &str) {
-        let Some((site, mut guest)) = dirty_guest(LOCAL) else { return };
-        guest.add_brake();
-        let job = site.cluster.submit(CHANGE_POOL);
-        guest.write_until("the copy has begun", Guest::is_copying);
-        guest.drain();
-        let flush = SlowFlush::of(&site, directory);
-        let cancel = site.cluster.begin(&format!("job cancel --kill {job}"));
-        flush.lasts(FLUSH_TIME);
-        cancel.finish().exits(0);
-        assert!(site.cluster.job_end(job).failed_undos.is_empty() && !settle(&site.cluster, job));
-        site.cluster.gnt(&format!("job info {job}")).does_not_say("no answer");
-        assert_eq!(fs::read_dir(site.other_pool()).unwrap().count(), 0);
-        site.assert_intact(&mut guest);
-    }
+mod long {
+    use super::*;
 
     #[test]
     fn a_canceled_change_of_pool_waits_for_the_flush_of_its_partial_copy() {
@@ -198,5 +182,25 @@ mod labs {
     #[test]
     fn a_canceled_change_of_pool_waits_for_the_flush_of_its_source() {
         cancel_waits_for_the_flush("storage");
+    }
+
+    #[test]
+    fn a_change_of_secondary_waits_for_a_slow_flush() {
+        waits_for_the_flush("instance replace-disks -n node1 web1", 2);
+    }
+
+    #[test]
+    fn a_growth_waits_for_a_slow_flush() {
+        waits_for_the_flush("instance grow-disk web1 0 8M", 2);
+    }
+
+    #[test]
+    fn a_snapshot_waits_for_a_slow_flush() {
+        waits_for_the_flush("instance snapshot create web1 saved", 2);
+    }
+
+    #[test]
+    fn the_removal_of_a_mirror_waits_for_a_slow_flush() {
+        waits_for_the_flush("instance modify -t file web1", 2);
     }
 }

@@ -144,11 +144,6 @@ mod labs {
     }
 
     #[test]
-    fn a_guarded_reverse_mirror_is_prepared_too() {
-        prepares_the_reverse_mirror(Variant::Guarded);
-    }
-
-    #[test]
     fn a_dead_server_on_standby_is_replaced() {
         let site = Site::new(Variant::Plain);
         let (cluster, mut guest) = (&site.cluster, site.add_guest(MIRRORED));
@@ -161,6 +156,23 @@ mod labs {
         cluster.ok(&format!("job info {job}")).does_not_say("stale");
         site.assert_intact(&mut Guest::connect(cluster, 3, 0));
     }
+
+    #[test]
+    fn a_failed_cleanup_on_the_source_does_not_undo_a_migration() {
+        let site = Site::new(Variant::Plain);
+        let cluster = &site.cluster;
+        site.add_guest(MIRRORED).write_extents();
+        // The daemon cannot unlink a directory that has the name of one of the guest's sockets.
+        fs::create_dir(cluster.node_dir(2).join(format!("run/{}.n", cluster.instance("web1").uuid))).unwrap();
+        cluster.ok("instance migrate -f web1");
+        assert!(cluster.log("node2").contains("cannot clean up after a completed migration"));
+        assert_eq!(machines(cluster), 1);
+        site.assert_intact(&mut Guest::connect(cluster, 3, 0));
+    }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn multifd_needs_two_processes_of_qemu_10_and_no_low_bandwidth_limit() {
@@ -193,19 +205,6 @@ mod labs {
     }
 
     #[test]
-    fn a_failed_cleanup_on_the_source_does_not_undo_a_migration() {
-        let site = Site::new(Variant::Plain);
-        let cluster = &site.cluster;
-        site.add_guest(MIRRORED).write_extents();
-        // The daemon cannot unlink a directory that has the name of one of the guest's sockets.
-        fs::create_dir(cluster.node_dir(2).join(format!("run/{}.n", cluster.instance("web1").uuid))).unwrap();
-        cluster.ok("instance migrate -f web1");
-        assert!(cluster.log("node2").contains("cannot clean up after a completed migration"));
-        assert_eq!(machines(cluster), 1);
-        site.assert_intact(&mut Guest::connect(cluster, 3, 0));
-    }
-
-    #[test]
     fn the_last_of_the_memory_may_take_longer_than_a_monitor_command() {
         let site = Site::new(Variant::Plain);
         let (cluster, mut guest) = (&site.cluster, site.add_guest(MIRRORED));
@@ -224,5 +223,10 @@ mod labs {
         kill_process(receiver, Signal::CONT).unwrap();
         assert!(settle(cluster, job), "{}", cluster.gnt(&format!("job info {job}")));
         site.assert_intact(&mut Guest::connect(cluster, 3, 0));
+    }
+
+    #[test]
+    fn a_guarded_reverse_mirror_is_prepared_too() {
+        prepares_the_reverse_mirror(Variant::Guarded);
     }
 }

@@ -23,8 +23,22 @@ mod labs {
     use super::*;
 
     #[test]
-    fn nothing_is_lost_when_the_master_dies_at_random_moments() {
-        crash_run(11, Kills::master(18));
+    fn nothing_is_lost_when_one_master_follows_another() {
+        crash_run(17, Kills::candidates(6));
+    }
+
+    #[test]
+    fn nothing_is_lost_when_masters_and_node_daemons_die_and_pause() {
+        crash_run(16, Kills { master: true, pauses: true, ..Kills::nodes(12) });
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn nothing_is_lost_when_node_daemons_die() {
+        crash_run(14, Kills::nodes(20));
     }
 
     #[test]
@@ -33,17 +47,7 @@ mod labs {
     }
 
     #[test]
-    fn nothing_is_lost_when_one_master_follows_another() {
-        crash_run(17, Kills::candidates(6));
-    }
-
-    #[test]
-    fn nothing_is_lost_when_node_daemons_die() {
-        crash_run(14, Kills::nodes(20));
-    }
-
-    #[test]
-    fn nothing_is_lost_when_masters_and_node_daemons_die_and_pause() {
-        crash_run(16, Kills { master: true, pauses: true, ..Kills::nodes(12) });
+    fn nothing_is_lost_when_the_master_dies_at_random_moments() {
+        crash_run(11, Kills::master(18));
     }
 }

@@ -89,6 +89,28 @@ fn a_clone_of_a_running_guest_has_its_disk_of_one_moment() {
     assert_copy(&guests::pairs(&cluster, "elsewhere")[0].1, &expected);
 }
 
+/// Installs an image twice and clones it in the pool `tested`, and removes all but the last instance. `shares` is a
+/// command that succeeds if the volume `$id` shares blocks, and `leftovers` lists the pool.
+fn blocks_are_shared(cluster: &Cluster, template: &str, shares: &str, leftovers: &str) {
+    let expected = cluster.dir().join("expected");
+    fill(&expected, 0..4);
+    cluster.ok(&format!("os add data {}", expected.display()));
+    let add = format!("instance add -t {template} --pool tested -n node1 -s 16M -m 32M --no-nics -o data");
+    cluster.ok(&format!("{add} --no-cloud-init --no-start first"));
+    cluster.ok(&format!("{add} --no-cloud-init web1"));
+    cluster.ok("instance clone -n node2 --no-start web1 clone");
+    for instance in ["first", "web1", "clone"] {
+        sh(&format!("id={}; {shares}", cluster.instance(instance).disks[0].volume));
+    }
+    guest_io(cluster, ["write -P 1 0 1M".to_owned()]);
+    cluster.ok("instance remove -f first");
+    cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+    cluster.ok("os remove --force data");
+    cluster.ok("instance modify -t file clone");
+    assert_copy(&disk(cluster, "clone"), &expected);
+    crate::cluster::wait_for("the pool is empty", || sh(leftovers).is_empty());
+}
+
 mod labs {
     use super::*;
     use crate::data_paths::IMPORT;
@@ -113,29 +135,6 @@ mod labs {
         assert_copy(&disk(&cluster, "copy"), &disk(&cluster, "web1"));
     }
 
-    /// Installs an image twice and clones it in the pool `tested`, and removes all but the last instance. `shares` is a
-    /// command that succeeds if the volume `$id` shares blocks, and `leftovers` lists the pool.
-    fn blocks_are_shared(cluster: &Cluster, template: &str, shares: &str, leftovers: &str) {
-        let expected = cluster.dir().join("expected");
-        fill(&expected, 0..4);
-        cluster.ok(&format!("os add data {}", expected.display()));
-        let add =
-            format!("instance add -t {template} --pool tested -n node1 -s 16M -m 32M --no-nics -o data");
-        cluster.ok(&format!("{add} --no-cloud-init --no-start first"));
-        cluster.ok(&format!("{add} --no-cloud-init web1"));
-        cluster.ok("instance clone -n node2 --no-start web1 clone");
-        for instance in ["first", "web1", "clone"] {
-            sh(&format!("id={}; {shares}", cluster.instance(instance).disks[0].volume));
-        }
-        guest_io(cluster, ["write -P 1 0 1M".to_owned()]);
-        cluster.ok("instance remove -f first");
-        cluster.ok("instance remove -f --shutdown-timeout 0 web1");
-        cluster.ok("os remove --force data");
-        cluster.ok("instance modify -t file clone");
-        assert_copy(&disk(cluster, "clone"), &expected);
-        crate::cluster::wait_for("the pool is empty", || sh(leftovers).is_empty());
-    }
-
     #[test]
     fn clones_and_installed_images_share_reflinks() {
         if !storage_lab::is_root() {
@@ -154,6 +153,10 @@ mod labs {
             &format!("ls {dir}"),
         );
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn clones_and_installed_images_share_rbd_objects() {

@@ -119,6 +119,28 @@ mod labs {
         site.step("instance modify -t mirror -n node2", "web1");
         site.step("instance replace-disks -n node1", "web1");
     }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn every_move_and_replica_of_a_running_disk_is_identical_and_as_sparse_also_after_a_full_trim() {
+        let site = Site::new();
+        site.step("instance start", "web1");
+        site.trim();
+        site.step("instance move -f --live -n node3", "web1");
+        site.step("instance modify -t sharedfile", "web1");
+        site.step("instance modify -t file", "web1");
+        site.step("instance modify -t mirror -n node2", "web1");
+        site.trim();
+        site.step("instance migrate -f", "web1");
+        site.step("instance replace-disks -n node1", "web1");
+        site.cluster.ok("instance modify -B on_failure=none web1");
+        kill_process(guests::pid(&site.cluster, 2, "web1"), Signal::KILL).unwrap();
+        has_status(&site.cluster, "web1", "ERROR_crashed");
+        site.step("instance start", "web1");
+    }
 
     #[test]
     fn every_capture_of_a_running_disk_is_identical_and_as_sparse_also_after_a_full_trim() {
@@ -151,27 +173,5 @@ mod labs {
         site.step("instance snapshot create", "web1");
         site.step("instance shutdown --timeout 0", "web1");
         site.step("instance snapshot rollback -f", "web1");
-    }
-}
-
-mod long {
-    use super::*;
-
-    #[test]
-    fn every_move_and_replica_of_a_running_disk_is_identical_and_as_sparse_also_after_a_full_trim() {
-        let site = Site::new();
-        site.step("instance start", "web1");
-        site.trim();
-        site.step("instance move -f --live -n node3", "web1");
-        site.step("instance modify -t sharedfile", "web1");
-        site.step("instance modify -t file", "web1");
-        site.step("instance modify -t mirror -n node2", "web1");
-        site.trim();
-        site.step("instance migrate -f", "web1");
-        site.step("instance replace-disks -n node1", "web1");
-        site.cluster.ok("instance modify -B on_failure=none web1");
-        kill_process(guests::pid(&site.cluster, 2, "web1"), Signal::KILL).unwrap();
-        has_status(&site.cluster, "web1", "ERROR_crashed");
-        site.step("instance start", "web1");
     }
 }

@@ -174,11 +174,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn nothing_is_lost_when_the_master_freezes() {
-        run("master frozen", &Group::up(), rounds(1), &mut Freeze);
-    }
-
-    #[test]
     fn nothing_is_lost_when_the_masters_disk_is_full() {
         let group = Group::up();
         let Some(mut disks) = FullDisk::prepare(&group) else {
@@ -198,5 +193,10 @@ mod long {
         let group = Group::up();
         add_old_jobs(&group, if is_long() { 50_000 } else { 5_000 });
         run("master of many old jobs killed", &group, rounds(1), &mut Kill);
+    }
+
+    #[test]
+    fn nothing_is_lost_when_the_master_freezes() {
+        run("master frozen", &Group::up(), rounds(1), &mut Freeze);
     }
 }

@@ -112,6 +112,10 @@ mod labs {
         group.master(&others);
         group.gnt("instance modify -m 128M web1").exits(0);
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn a_candidate_that_is_killed_while_it_continues_alone_does_so_afterwards() {

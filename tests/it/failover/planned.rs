@@ -17,7 +17,7 @@ fn without_jobs(answered: &[Answered], since: Instant) -> Duration {
     accepted[before..].windows(2).map(|pair| pair[1] - pair[0]).max().expect("jobs were accepted")
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

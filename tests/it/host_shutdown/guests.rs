@@ -110,32 +110,10 @@ mod labs {
         assert!(said(&cluster, 2, "web1").contains("GUEST DOWN"));
         has_status(&cluster, "web1", "ERROR_down");
     }
+}
 
-    #[test]
-    fn without_a_daemon_a_guest_that_ignores_the_button_is_forced_off_in_sync() {
-        let cluster = cluster(2);
-        cluster.ok("instance add -t mirror -n node2:node1 -s 16M -m 96M -o tiny db1");
-        booted(&cluster, 2, "db1", 1);
-        // `dd` is the guest's listener for the power button.
-        ask(&cluster, "db1", "killall -STOP dd; record on\n", "ACK 3");
-
-        cluster.devcluster(&["kill", "node2"]).exits(0);
-        let stopped = run(noded(&cluster, 2, "stop-guests --timeout 3s")).exits(0);
-        assert_eq!(stopped.stdout, "db1: forced off, because it did not shut down in time\n");
-        assert!(!said(&cluster, 2, "db1").contains("GUEST DOWN"));
-        assert_eq!(machines(&cluster), 0);
-        power_off(&cluster, 2);
-        copies_are_identical(&cluster, "db1");
-        boot(&cluster, 2);
-        returns_without_a_copy(&cluster, "db1");
-
-        booted(&cluster, 2, "db1", 1);
-        cluster.devcluster(&["kill", "node2"]).exits(0);
-        assert_eq!(exec(&cluster, 2, "ExecStop").stdout, "db1: shut down\n");
-        assert!(said(&cluster, 2, "db1").contains("GUEST DOWN"));
-        cluster.devcluster(&["start", "node2"]).exits(0);
-        has_status(&cluster, "db1", "ERROR_down");
-    }
+mod long {
+    use super::*;
 
     #[test]
     fn paused_rebooting_and_arriving_guests_do_not_delay_the_host() {
@@ -162,5 +140,31 @@ mod labs {
         exec(&cluster, 2, "ExecStart");
         returns_without_a_copy(&cluster, "paused1");
         has_status(&cluster, "web1", "running");
+    }
+
+    #[test]
+    fn without_a_daemon_a_guest_that_ignores_the_button_is_forced_off_in_sync() {
+        let cluster = cluster(2);
+        cluster.ok("instance add -t mirror -n node2:node1 -s 16M -m 96M -o tiny db1");
+        booted(&cluster, 2, "db1", 1);
+        // `dd` is the guest's listener for the power button.
+        ask(&cluster, "db1", "killall -STOP dd; record on\n", "ACK 3");
+
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        let stopped = run(noded(&cluster, 2, "stop-guests --timeout 3s")).exits(0);
+        assert_eq!(stopped.stdout, "db1: forced off, because it did not shut down in time\n");
+        assert!(!said(&cluster, 2, "db1").contains("GUEST DOWN"));
+        assert_eq!(machines(&cluster), 0);
+        power_off(&cluster, 2);
+        copies_are_identical(&cluster, "db1");
+        boot(&cluster, 2);
+        returns_without_a_copy(&cluster, "db1");
+
+        booted(&cluster, 2, "db1", 1);
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        assert_eq!(exec(&cluster, 2, "ExecStop").stdout, "db1: shut down\n");
+        assert!(said(&cluster, 2, "db1").contains("GUEST DOWN"));
+        cluster.devcluster(&["start", "node2"]).exits(0);
+        has_status(&cluster, "db1", "ERROR_down");
     }
 }

@@ -120,6 +120,30 @@ mod labs {
     use super::*;
 
     #[test]
+    fn mirrored_disks_keep_their_data_through_hotplug_growth_and_migration() {
+        let cluster = cluster(2);
+        cluster.ok(&format!("{ADD} -t mirror -n node1:node2 web1"));
+        plug_unplug_and_grow(&cluster);
+        migrate_and_change_again(&cluster);
+        in_sync(&cluster, "web1");
+        cluster.ok("instance shutdown web1");
+        copies_are_identical(&cluster, "web1");
+        cluster.ok("cluster verify");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn shared_disks_on_pc_keep_their_data_through_hotplug_growth_and_migration() {
+        let cluster = cluster(2);
+        cluster.ok(&format!("{ADD} -t sharedfile -n node1 -H machine_version=pc web1"));
+        plug_unplug_and_grow(&cluster);
+        migrate_and_change_again(&cluster);
+    }
+
+    #[test]
     fn a_disk_that_is_not_released_is_kept_and_a_late_release_is_noticed() {
         let cluster = cluster(2);
         cluster.ok(&format!("{ADD} -t sharedfile -n node1 web1"));
@@ -168,29 +192,5 @@ mod labs {
             migrate(&cluster);
             cluster.ok("instance remove -f --shutdown-timeout 0 web1");
         }
-    }
-
-    #[test]
-    fn mirrored_disks_keep_their_data_through_hotplug_growth_and_migration() {
-        let cluster = cluster(2);
-        cluster.ok(&format!("{ADD} -t mirror -n node1:node2 web1"));
-        plug_unplug_and_grow(&cluster);
-        migrate_and_change_again(&cluster);
-        in_sync(&cluster, "web1");
-        cluster.ok("instance shutdown web1");
-        copies_are_identical(&cluster, "web1");
-        cluster.ok("cluster verify");
-    }
-}
-
-mod long {
-    use super::*;
-
-    #[test]
-    fn shared_disks_on_pc_keep_their_data_through_hotplug_growth_and_migration() {
-        let cluster = cluster(2);
-        cluster.ok(&format!("{ADD} -t sharedfile -n node1 -H machine_version=pc web1"));
-        plug_unplug_and_grow(&cluster);
-        migrate_and_change_again(&cluster);
     }
 }

@@ -101,7 +101,7 @@ impl<'a> Exporter<'a> {
     }
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

@@ -45,6 +45,10 @@ mod labs {
         assert_holds(&first_disk(&cluster), "first", 4);
         copies_are_identical(&cluster, "web1");
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn the_guest_can_leave_a_full_primary_by_failover_and_by_migration() {

@@ -18,7 +18,7 @@ fn imported(cluster: &Cluster, name: &str) -> u64 {
     first - 1
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

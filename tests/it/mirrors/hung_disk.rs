@@ -52,28 +52,6 @@ impl Drop for Disk {
 mod labs {
     use super::*;
 
-    #[test]
-    fn a_slow_secondary_is_awaited_for_the_configured_time() {
-        let cluster = cluster(3);
-        let Some(disk) = Disk::mount(&cluster.node_dir(2).join("storage")) else {
-            return not_run("a disk that hangs: this needs root, a loop device, `mkfs.ext4` and `fsfreeze`");
-        };
-        let config = cluster.node_dir(1).join("noded.toml");
-        fs::write(&config, fs::read_to_string(&config).unwrap() + "replica_timeout_s = 120\n").unwrap();
-        cluster.devcluster(&["kill", "node1"]).exits(0);
-        cluster.devcluster(&["start", "node1"]).exits(0);
-        is_online(&cluster, 1);
-        writer_on(&cluster);
-        assert!(disk.fsfreeze("--freeze"));
-        // The length of the fault: twice the time after which the default disconnects it.
-        std::thread::sleep(std::time::Duration::from_secs(10));
-        let wrote = last_ack(&cluster, 1, "web1");
-        assert!(disk.fsfreeze("--unfreeze"));
-        writes_past(&cluster, 1, "web1", wrote + 2);
-        assert!(!cluster.log("node1").contains("disconnecting the replica"));
-        in_sync(&cluster, "web1");
-    }
-
     /// A storage daemon still answers NBD handshakes while its writes hang, so a handshake alone can't detect
     /// this.
     #[test]
@@ -99,5 +77,31 @@ mod labs {
         cluster.ok("cluster verify");
         cluster.ok("instance shutdown web1");
         copies_are_identical(&cluster, "web1");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_slow_secondary_is_awaited_for_the_configured_time() {
+        let cluster = cluster(3);
+        let Some(disk) = Disk::mount(&cluster.node_dir(2).join("storage")) else {
+            return not_run("a disk that hangs: this needs root, a loop device, `mkfs.ext4` and `fsfreeze`");
+        };
+        let config = cluster.node_dir(1).join("noded.toml");
+        fs::write(&config, fs::read_to_string(&config).unwrap() + "replica_timeout_s = 120\n").unwrap();
+        cluster.devcluster(&["kill", "node1"]).exits(0);
+        cluster.devcluster(&["start", "node1"]).exits(0);
+        is_online(&cluster, 1);
+        writer_on(&cluster);
+        assert!(disk.fsfreeze("--freeze"));
+        // The length of the fault: twice the time after which the default disconnects it.
+        std::thread::sleep(std::time::Duration::from_secs(10));
+        let wrote = last_ack(&cluster, 1, "web1");
+        assert!(disk.fsfreeze("--unfreeze"));
+        writes_past(&cluster, 1, "web1", wrote + 2);
+        assert!(!cluster.log("node1").contains("disconnecting the replica"));
+        in_sync(&cluster, "web1");
     }
 }

@@ -43,7 +43,7 @@ fn is_cut_off(cluster: &Cluster) -> bool {
     cluster.log("node1").contains("disconnecting the replica")
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

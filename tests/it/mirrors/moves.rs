@@ -147,33 +147,6 @@ fn comes_to(death: Death, cluster: &Cluster, job: u64) {
     }
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn copies_come_go_and_are_made_anew() {
-        let cluster = with_writer();
-        cluster.ok("instance replace-disks -s web1");
-        in_sync(&cluster, "web1");
-        let id = cluster.instance("web1").disks[0].mirrors[0].disk_id;
-        cluster.ok(&format!("instance remove-mirror -b sda -p {id} web1"));
-        let wrote = last_ack(&cluster, 1, "web1");
-        writes_past(&cluster, 1, "web1", wrote + 3);
-        cluster.ok("instance add-mirror -b sda -n node3 web1");
-        in_sync(&cluster, "web1");
-        assert_eq!(cluster.instance("web1").secondaries, ["node3"]);
-        cluster.gnt("instance replace-disks -p web1").exits(1).says(&["web1 is up"]);
-        let wrote = last_ack(&cluster, 1, "web1");
-        cluster.ok("instance shutdown web1");
-        cluster.ok("instance replace-disks -p web1");
-        copies_are_identical(&cluster, "web1");
-        cluster.ok("instance start web1");
-        went_on(&cluster, 1, wrote);
-        cluster.ok("instance remove -f web1");
-        cluster.ok("cluster verify");
-    }
-}
-
 mod long {
     use super::*;
 
@@ -200,5 +173,28 @@ mod long {
             in_sync(&cluster, "web1");
             cluster.ok("cluster verify");
         }
+    }
+
+    #[test]
+    fn copies_come_go_and_are_made_anew() {
+        let cluster = with_writer();
+        cluster.ok("instance replace-disks -s web1");
+        in_sync(&cluster, "web1");
+        let id = cluster.instance("web1").disks[0].mirrors[0].disk_id;
+        cluster.ok(&format!("instance remove-mirror -b sda -p {id} web1"));
+        let wrote = last_ack(&cluster, 1, "web1");
+        writes_past(&cluster, 1, "web1", wrote + 3);
+        cluster.ok("instance add-mirror -b sda -n node3 web1");
+        in_sync(&cluster, "web1");
+        assert_eq!(cluster.instance("web1").secondaries, ["node3"]);
+        cluster.gnt("instance replace-disks -p web1").exits(1).says(&["web1 is up"]);
+        let wrote = last_ack(&cluster, 1, "web1");
+        cluster.ok("instance shutdown web1");
+        cluster.ok("instance replace-disks -p web1");
+        copies_are_identical(&cluster, "web1");
+        cluster.ok("instance start web1");
+        went_on(&cluster, 1, wrote);
+        cluster.ok("instance remove -f web1");
+        cluster.ok("cluster verify");
     }
 }

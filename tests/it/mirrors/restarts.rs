@@ -83,29 +83,6 @@ mod labs {
     }
 
     #[test]
-    fn a_daemon_killed_at_each_step_of_a_replacement_leaves_both_copies() {
-        let cluster = cluster(3);
-        cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
-        for (index, node) in ["node1", "node2", "node3"].into_iter().enumerate() {
-            for step in steps(index) {
-                in_sync(&cluster, "web1");
-                let target =
-                    if cluster.instance("web1").secondaries == ["node2"] { "node3" } else { "node2" };
-                let job = cluster.submit(&format!("instance replace-disks -n {target} web1"));
-                let came = at_step(&cluster, job, node, step);
-                println!(
-                    "replacement, {node} killed at step {step}: {came}, {:?}",
-                    cluster.job(job).status()
-                );
-                nothing_is_left_but_a_guest(&cluster, job);
-                if !came {
-                    break;
-                }
-            }
-        }
-    }
-
-    #[test]
     fn a_new_ca_is_taken_by_all_and_the_old_one_ends() {
         let cluster = with_writer();
         cluster.ok("cluster renew-certs --new-ca").does_not_say("still accepted");
@@ -136,6 +113,29 @@ mod long {
                 let job = cluster.submit("instance failover -f web1");
                 let came = at_step(&cluster, job, node, step);
                 println!("failover, {node} killed at step {step}: {came}, {:?}", cluster.job(job).status());
+                nothing_is_left_but_a_guest(&cluster, job);
+                if !came {
+                    break;
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_daemon_killed_at_each_step_of_a_replacement_leaves_both_copies() {
+        let cluster = cluster(3);
+        cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
+        for (index, node) in ["node1", "node2", "node3"].into_iter().enumerate() {
+            for step in steps(index) {
+                in_sync(&cluster, "web1");
+                let target =
+                    if cluster.instance("web1").secondaries == ["node2"] { "node3" } else { "node2" };
+                let job = cluster.submit(&format!("instance replace-disks -n {target} web1"));
+                let came = at_step(&cluster, job, node, step);
+                println!(
+                    "replacement, {node} killed at step {step}: {came}, {:?}",
+                    cluster.job(job).status()
+                );
                 nothing_is_left_but_a_guest(&cluster, job);
                 if !came {
                     break;

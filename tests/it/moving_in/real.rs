@@ -167,41 +167,6 @@ mod labs {
     }
 
     #[test]
-    fn after_a_failed_live_import_the_guest_runs_on_in_ganeti() {
-        let Some(cluster) = site(&format!(
-            "{IDLE},vga=cirrus,serial_console=false,use_chroot=true,security_model=user,security_domain=nobody"
-        )) else {
-            return;
-        };
-        let pid = || sh("cat /run/ganeti/kvm-hypervisor/pid/web1");
-        let before = pid();
-        sh("install -D /bin/false /etc/ganeti/hooks/instance-stop-pre.d/deny");
-        [LIVE, REBOOT].iter().for_each(|command| drop(cluster.gnt(command).exits(1).says(&["deny"])));
-        sh("rm -r /etc/ganeti/hooks");
-        // No file tells of this device, so the receiver rejects the guest at the very end.
-        qmp(Path::new(MONITOR), "device_add", json!({ "driver": "usb-kbd", "id": "extra" }));
-        let client = until_death(&cluster, LIVE, "undo.after");
-        assert_eq!(runners(&cluster), ["Ganeti"]);
-        cluster.devcluster(&["start", "master"]).exits(0);
-        client.finish().exits(1).says(&["usb-kbd"]);
-        assert_only_in(&cluster, "Ganeti");
-        qmp(Path::new(MONITOR), "device_del", json!({ "id": "extra" }));
-        assert_eq!((pid(), sh("stat -c %h:%u /srv/ganeti/file-storage/web1/*")), (before, "1:0".to_owned()));
-
-        // A new node daemon starts the migration over, or undoes it.
-        let (job, guests) = (cluster.submit(LIVE), cluster.node_dir(1).join("state/node/qemu"));
-        wait_for("the receiver", || fs::read_dir(&guests).unwrap().count() > 0);
-        ["kill", "start"].iter().for_each(|verb| drop(cluster.devcluster(&[verb, "node1"]).exits(0)));
-        settle(&cluster, job);
-        if cluster.instances().is_empty() {
-            assert_only_in(&cluster, "Ganeti");
-            cluster.ok(LIVE);
-        }
-        wait_for("the retirement", || sh("gnt-instance list --no-headers -o admin_state") == "offline");
-        assert_only_in(&cluster, "Muster");
-    }
-
-    #[test]
     fn the_samples_of_ganetis_test_suite_get_verdicts_or_name_cfgupgrade() {
         if !storage_lab::is_root() {
             return;
@@ -295,6 +260,41 @@ mod long {
         cluster.devcluster(&["start", "master"]).exits(0);
         client.finish().exits(1).says(&["its memory is discarded"]);
         wait_for("a new guest", || !runners(&cluster).is_empty());
+        assert_only_in(&cluster, "Muster");
+    }
+
+    #[test]
+    fn after_a_failed_live_import_the_guest_runs_on_in_ganeti() {
+        let Some(cluster) = site(&format!(
+            "{IDLE},vga=cirrus,serial_console=false,use_chroot=true,security_model=user,security_domain=nobody"
+        )) else {
+            return;
+        };
+        let pid = || sh("cat /run/ganeti/kvm-hypervisor/pid/web1");
+        let before = pid();
+        sh("install -D /bin/false /etc/ganeti/hooks/instance-stop-pre.d/deny");
+        [LIVE, REBOOT].iter().for_each(|command| drop(cluster.gnt(command).exits(1).says(&["deny"])));
+        sh("rm -r /etc/ganeti/hooks");
+        // No file tells of this device, so the receiver rejects the guest at the very end.
+        qmp(Path::new(MONITOR), "device_add", json!({ "driver": "usb-kbd", "id": "extra" }));
+        let client = until_death(&cluster, LIVE, "undo.after");
+        assert_eq!(runners(&cluster), ["Ganeti"]);
+        cluster.devcluster(&["start", "master"]).exits(0);
+        client.finish().exits(1).says(&["usb-kbd"]);
+        assert_only_in(&cluster, "Ganeti");
+        qmp(Path::new(MONITOR), "device_del", json!({ "id": "extra" }));
+        assert_eq!((pid(), sh("stat -c %h:%u /srv/ganeti/file-storage/web1/*")), (before, "1:0".to_owned()));
+
+        // A new node daemon starts the migration over, or undoes it.
+        let (job, guests) = (cluster.submit(LIVE), cluster.node_dir(1).join("state/node/qemu"));
+        wait_for("the receiver", || fs::read_dir(&guests).unwrap().count() > 0);
+        ["kill", "start"].iter().for_each(|verb| drop(cluster.devcluster(&[verb, "node1"]).exits(0)));
+        settle(&cluster, job);
+        if cluster.instances().is_empty() {
+            assert_only_in(&cluster, "Ganeti");
+            cluster.ok(LIVE);
+        }
+        wait_for("the retirement", || sh("gnt-instance list --no-headers -o admin_state") == "offline");
         assert_only_in(&cluster, "Muster");
     }
 }

@@ -110,20 +110,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn an_rbd_image_is_adopted_live_and_with_a_reboot() {
-        let Some(params) = storage_lab::ceph() else { return };
-        let (site, drive) = (Site::new(2), sh("echo rbd:muster/rbd1.disk0:conf=$MUSTER_LAB/ceph.conf"));
-        sh("rbd create -s 12M muster/rbd1.disk0");
-        fill(&drive);
-        site.start("rbd", &drive, &json!({ "pool": "muster" }));
-        site.cluster.ok(&format!("storage add ceph rbd {params}"));
-        site.cluster.ok("import ganeti cluster").does_not_say("admin key");
-        repair_size(&site, "rbd1");
-        ["--live ", ""].iter().for_each(|flags| round_trip(&site, flags, "rbd1"));
-        assert_data(&drive);
-    }
-
-    #[test]
     fn an_extstorage_volume_is_adopted_with_its_parameters() {
         if !storage_lab::is_root() {
             return;
@@ -157,5 +143,19 @@ mod long {
         let site = Site::new(3);
         plain(&site);
         drbd(&site);
+    }
+
+    #[test]
+    fn an_rbd_image_is_adopted_live_and_with_a_reboot() {
+        let Some(params) = storage_lab::ceph() else { return };
+        let (site, drive) = (Site::new(2), sh("echo rbd:muster/rbd1.disk0:conf=$MUSTER_LAB/ceph.conf"));
+        sh("rbd create -s 12M muster/rbd1.disk0");
+        fill(&drive);
+        site.start("rbd", &drive, &json!({ "pool": "muster" }));
+        site.cluster.ok(&format!("storage add ceph rbd {params}"));
+        site.cluster.ok("import ganeti cluster").does_not_say("admin key");
+        repair_size(&site, "rbd1");
+        ["--live ", ""].iter().for_each(|flags| round_trip(&site, flags, "rbd1"));
+        assert_data(&drive);
     }
 }

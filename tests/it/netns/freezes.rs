@@ -97,7 +97,7 @@ fn with_a_script_on_its_host(hosts: &Hosts) {
     ran_once(&hosts.cluster, "own");
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

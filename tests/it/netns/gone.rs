@@ -234,6 +234,10 @@ mod labs {
         assert_ne!(shell.master(), other);
         come_back(&hosts, &[other]);
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn of_five_candidates_two_may_be_away() {

@@ -8,7 +8,7 @@ use crate::{cluster::wait_until, guests::BOOT_LIMIT, sparse_disks::in_guest};
 /// Longer than it takes to declare a node lost.
 const DOWNTIME: Duration = Duration::from_secs(10);
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

@@ -40,14 +40,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn s2_the_primary_is_the_master_and_loses_power() {
-        let Some(site) = Site::new(P, S) else { return };
-        site.hosts.gnt(&[P], "cluster master-failover -f").exits(0);
-        assert_eq!(site.hosts.master(&CANDIDATES), P);
-        power_loss(site);
-    }
-
-    #[test]
     fn s6_the_primary_is_cut_off() {
         let Some(site) = Site::new(P, S) else { return };
         let since = Instant::now();
@@ -306,6 +298,14 @@ mod long {
     #[test]
     fn s2_the_primary_loses_power() {
         let Some(site) = Site::new(P, S) else { return };
+        power_loss(site);
+    }
+
+    #[test]
+    fn s2_the_primary_is_the_master_and_loses_power() {
+        let Some(site) = Site::new(P, S) else { return };
+        site.hosts.gnt(&[P], "cluster master-failover -f").exits(0);
+        assert_eq!(site.hosts.master(&CANDIDATES), P);
         power_loss(site);
     }
 }

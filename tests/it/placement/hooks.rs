@@ -118,7 +118,7 @@ fn p5_a_placement_script_runs_once_across_a_restart_and_ends_with_a_canceled_job
     assert_eq!((primary(&cluster, "web").as_str(), file(&cluster, "runs").lines().count()), ("node2", 2));
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

@@ -74,42 +74,6 @@ mod labs {
         assert_eq!(sh("rbd ls muster"), "");
     }
 
-    #[test]
-    fn the_removal_of_an_image_gets_time_for_its_size() {
-        let Some(params) = ceph() else { return };
-        let cluster = guests::cluster(1);
-        cluster.ok(&format!("storage add ceph rbd {params}"));
-        // Without an object map, Ceph deletes each of the 1,024 possible objects.
-        sh("rbd create --size 32G --object-size 32M --image-feature layering muster/large");
-        let add = "instance add -t rbd -n node1 -m 32M -o none --no-start --no-install --ignore-ipolicy";
-        cluster.ok(&format!("{add} --disk 0:adopt=large large1"));
-        // The OSD sleeps before each request of a connection, so that the duration hardly depends on the machine.
-        sh("ceph config set osd osd_debug_inject_dispatch_delay_duration 0.015
-            ceph config set osd osd_debug_inject_dispatch_delay_probability 1");
-        cluster.ok("storage modify ceph timeout=10");
-        let begun = Instant::now();
-        cluster.ok("instance remove -f large1").does_not_say("timed out");
-        assert!(begun.elapsed() > Duration::from_secs(10), "the delay had no effect");
-        assert_eq!(sh("rbd ls muster"), "");
-    }
-
-    #[test]
-    fn a_full_pool_is_reported_and_an_image_is_removed_from_it() {
-        let Some(params) = ceph() else { return };
-        let cluster = guests::cluster(1);
-        cluster.ok(&format!("storage add ceph rbd {params}"));
-        cluster.ok("instance add -t rbd -n node1 -s 16M -m 32M -o none --no-start web1");
-        // The first removal creates the pool's trash, which a full pool does not allow (docs/ceph.md).
-        sh("rbd create --size 1M muster/first; rbd rm --no-progress muster/first");
-
-        // An OSD raises each ratio to the one before it.
-        sh("for level in nearfull backfillfull full; do ceph osd set-$level-ratio 0.00001; done");
-        wait_for("verify reports it", || cluster.gnt("cluster verify").stdout.contains("marked it as full"));
-        cluster.gnt("instance add -t rbd -n node1 -s 16M -m 32M -o none web2").exits(1).says(&["pool ceph"]);
-        cluster.ok("instance remove -f web1").does_not_say("warning");
-        assert_eq!(sh("rbd ls muster; rados -p muster ls | grep muster_clients || true"), "");
-    }
-
     /// The hardest case: the old guest has never written, so it holds no lock, and Ceph has forgotten it.
     #[test]
     fn no_write_of_a_thawed_guest_reaches_the_image_after_a_failover() {
@@ -149,6 +113,67 @@ mod labs {
         assert_eq!(sh(&format!("rbd export --no-progress {image} - | grep -ao '...-guest'")), "new-guest");
         cluster.devcluster(&["resume", "node2"]).exits(0);
         wait_for("its node kills the old guest, without a master", || !is_alive(old));
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn snapshots_have_one_moment_and_a_guest_is_resumed_without_its_daemon() {
+        let Some(params) = ceph() else { return };
+        let cluster = guests::cluster(2);
+        sh("rbd namespace create muster/site");
+        cluster.ok(&format!("storage add ceph rbd {params},namespace=site"));
+        backups::writer::start(&cluster, 2, "-t rbd -n node2");
+        let during = |node, line| backups::writer::during(&cluster, node, || drop(cluster.ok(line)));
+        let (mut monitor, job) = (
+            crate::io_errors::Monitor::open(&cluster),
+            cluster.submit("instance snapshot create web1 killed"),
+        );
+        wait_for("the pause", || {
+            monitor.execute("query-status", json!({}));
+            monitor.events.contains(&"STOP".to_owned())
+        });
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        keeps_writing(&cluster, 2);
+        cluster.devcluster(&["start", "node2"]).exits(0);
+        backups::settle(&cluster, job);
+
+        let cloned = during(2, "instance snapshot create web1 cloned");
+        cluster.ok("instance migrate -f web1").does_not_say("stay on");
+        for generation in [1, 2] {
+            let rounds = during(1, "backup export -n node1 --incremental web1");
+            backups::writer::assert_moment(&backups::restored(&cluster, 1, generation), &rounds);
+        }
+        cluster.ok("instance modify --disk 1:modify,pool=file web1");
+        let mixed = during(1, "instance snapshot create web1 mixed");
+        cluster.ok("instance shutdown --timeout 0 web1");
+        for (generation, name, rounds) in [(3, "cloned", cloned), (4, "mixed", mixed)] {
+            cluster.ok(&format!("instance snapshot rollback -f web1 {name}")).does_not_say("warning");
+            cluster.ok("backup export -n node1 --incremental web1");
+            backups::writer::assert_moment(&backups::restored(&cluster, 1, generation), &rounds);
+        }
+        cluster.ok("cluster verify");
+        cluster.ok("instance remove -f web1");
+        assert_eq!(sh("rbd ls muster/site; rbd trash ls --all muster/site"), "");
+    }
+
+    #[test]
+    fn a_full_pool_is_reported_and_an_image_is_removed_from_it() {
+        let Some(params) = ceph() else { return };
+        let cluster = guests::cluster(1);
+        cluster.ok(&format!("storage add ceph rbd {params}"));
+        cluster.ok("instance add -t rbd -n node1 -s 16M -m 32M -o none --no-start web1");
+        // The first removal creates the pool's trash, which a full pool does not allow (docs/ceph.md).
+        sh("rbd create --size 1M muster/first; rbd rm --no-progress muster/first");
+
+        // An OSD raises each ratio to the one before it.
+        sh("for level in nearfull backfillfull full; do ceph osd set-$level-ratio 0.00001; done");
+        wait_for("verify reports it", || cluster.gnt("cluster verify").stdout.contains("marked it as full"));
+        cluster.gnt("instance add -t rbd -n node1 -s 16M -m 32M -o none web2").exits(1).says(&["pool ceph"]);
+        cluster.ok("instance remove -f web1").does_not_say("warning");
+        assert_eq!(sh("rbd ls muster; rados -p muster ls | grep muster_clients || true"), "");
     }
 
     #[test]
@@ -226,48 +251,23 @@ mod labs {
         cluster.ok("storage modify ceph timeout=");
         cluster.ok("cluster verify");
     }
-}
-
-mod long {
-    use super::*;
 
     #[test]
-    fn snapshots_have_one_moment_and_a_guest_is_resumed_without_its_daemon() {
+    fn the_removal_of_an_image_gets_time_for_its_size() {
         let Some(params) = ceph() else { return };
-        let cluster = guests::cluster(2);
-        sh("rbd namespace create muster/site");
-        cluster.ok(&format!("storage add ceph rbd {params},namespace=site"));
-        backups::writer::start(&cluster, 2, "-t rbd -n node2");
-        let during = |node, line| backups::writer::during(&cluster, node, || drop(cluster.ok(line)));
-        let (mut monitor, job) = (
-            crate::io_errors::Monitor::open(&cluster),
-            cluster.submit("instance snapshot create web1 killed"),
-        );
-        wait_for("the pause", || {
-            monitor.execute("query-status", json!({}));
-            monitor.events.contains(&"STOP".to_owned())
-        });
-        cluster.devcluster(&["kill", "node2"]).exits(0);
-        keeps_writing(&cluster, 2);
-        cluster.devcluster(&["start", "node2"]).exits(0);
-        backups::settle(&cluster, job);
-
-        let cloned = during(2, "instance snapshot create web1 cloned");
-        cluster.ok("instance migrate -f web1").does_not_say("stay on");
-        for generation in [1, 2] {
-            let rounds = during(1, "backup export -n node1 --incremental web1");
-            backups::writer::assert_moment(&backups::restored(&cluster, 1, generation), &rounds);
-        }
-        cluster.ok("instance modify --disk 1:modify,pool=file web1");
-        let mixed = during(1, "instance snapshot create web1 mixed");
-        cluster.ok("instance shutdown --timeout 0 web1");
-        for (generation, name, rounds) in [(3, "cloned", cloned), (4, "mixed", mixed)] {
-            cluster.ok(&format!("instance snapshot rollback -f web1 {name}")).does_not_say("warning");
-            cluster.ok("backup export -n node1 --incremental web1");
-            backups::writer::assert_moment(&backups::restored(&cluster, 1, generation), &rounds);
-        }
-        cluster.ok("cluster verify");
-        cluster.ok("instance remove -f web1");
-        assert_eq!(sh("rbd ls muster/site; rbd trash ls --all muster/site"), "");
+        let cluster = guests::cluster(1);
+        cluster.ok(&format!("storage add ceph rbd {params}"));
+        // Without an object map, Ceph deletes each of the 1,024 possible objects.
+        sh("rbd create --size 32G --object-size 32M --image-feature layering muster/large");
+        let add = "instance add -t rbd -n node1 -m 32M -o none --no-start --no-install --ignore-ipolicy";
+        cluster.ok(&format!("{add} --disk 0:adopt=large large1"));
+        // The OSD sleeps before each request of a connection, so that the duration hardly depends on the machine.
+        sh("ceph config set osd osd_debug_inject_dispatch_delay_duration 0.015
+            ceph config set osd osd_debug_inject_dispatch_delay_probability 1");
+        cluster.ok("storage modify ceph timeout=10");
+        let begun = Instant::now();
+        cluster.ok("instance remove -f large1").does_not_say("timed out");
+        assert!(begun.elapsed() > Duration::from_secs(10), "the delay had no effect");
+        assert_eq!(sh("rbd ls muster"), "");
     }
 }

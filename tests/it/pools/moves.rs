@@ -49,24 +49,6 @@ fn a_running_guest_moves_to_another_pool_and_node_without_losing_a_write() {
 mod labs {
     use super::*;
 
-    /// QEMU zeroes the whole target before a full copy, without progress and without a way to cancel.
-    #[test]
-    fn a_change_of_pool_writes_each_sector_once() {
-        if !is_root() {
-            return;
-        }
-        let cluster = guests::cluster(1);
-        let san = loop_pool(&cluster);
-        let sectors = format!("awk '{{print $7}}' /sys/block/$(basename $(readlink {san}/*.on.node1))/stat");
-        // A loop device keeps its counters from earlier use.
-        std::fs::write(format!("{san}.open"), format!("[ -e {san}.before ] || {sectors} >{san}.before"))
-            .unwrap();
-        cluster.ok("instance add -t file -s 4G -m 32M -o none web1");
-        cluster.ok("instance modify -t ext web1");
-        assert_eq!(sh(&format!("echo $((($({sectors}) - $(cat {san}.before)) / 2048)) MiB")), "4096 MiB");
-        cluster.ok("instance remove -f --shutdown-timeout 0 web1");
-    }
-
     #[test]
     fn a_mirrored_guest_changes_its_pool_and_gets_in_sync_again() {
         let cluster = guests::cluster(2);
@@ -121,5 +103,27 @@ mod labs {
         cluster.faults(1, "");
         has_every_record(&cluster, 1);
         cluster.ok("cluster verify");
+    }
+}
+
+mod long {
+    use super::*;
+
+    /// QEMU zeroes the whole target before a full copy, without progress and without a way to cancel.
+    #[test]
+    fn a_change_of_pool_writes_each_sector_once() {
+        if !is_root() {
+            return;
+        }
+        let cluster = guests::cluster(1);
+        let san = loop_pool(&cluster);
+        let sectors = format!("awk '{{print $7}}' /sys/block/$(basename $(readlink {san}/*.on.node1))/stat");
+        // A loop device keeps its counters from earlier use.
+        std::fs::write(format!("{san}.open"), format!("[ -e {san}.before ] || {sectors} >{san}.before"))
+            .unwrap();
+        cluster.ok("instance add -t file -s 4G -m 32M -o none web1");
+        cluster.ok("instance modify -t ext web1");
+        assert_eq!(sh(&format!("echo $((($({sectors}) - $(cat {san}.before)) / 2048)) MiB")), "4096 MiB");
+        cluster.ok("instance remove -f --shutdown-timeout 0 web1");
     }
 }

@@ -79,7 +79,7 @@ fn break_mirror(cluster: &Cluster) {
     }
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

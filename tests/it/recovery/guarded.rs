@@ -93,6 +93,10 @@ mod labs {
         is_protected(&cluster, "web1");
         copies_are_identical(&cluster, "web1");
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn operations_keep_an_instance_protected() {

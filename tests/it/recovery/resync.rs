@@ -98,16 +98,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn an_outage_of_the_secondary_costs_only_the_changed_chunks() {
-        outages("-s 64M");
-    }
-
-    #[test]
-    fn guarded_replicas_are_resynced_from_the_bitmap_too() {
-        outages("-s 64M -B on_failure=recover");
-    }
-
-    #[test]
     fn interrupted_resyncs_under_load_end_identical() {
         let cluster = with_guest("-s 64M -B on_failure=recover");
         let replica = pairs(&cluster, "web1").remove(0).1;
@@ -154,5 +144,19 @@ mod labs {
         fs::File::options().write(true).open(&replica).unwrap().write_all_at(b"!", 9 * MIB).unwrap();
         cluster.ok("instance replace-disks -s web1");
         assert_eq!(space(&cluster), (5, 5));
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn an_outage_of_the_secondary_costs_only_the_changed_chunks() {
+        outages("-s 64M");
+    }
+
+    #[test]
+    fn guarded_replicas_are_resynced_from_the_bitmap_too() {
+        outages("-s 64M -B on_failure=recover");
     }
 }

@@ -26,7 +26,7 @@ fn every_weakened_protocol_is_caught() {
     assert_eq!(missed.collect::<Vec<_>>(), []);
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

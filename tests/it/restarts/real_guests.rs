@@ -72,7 +72,7 @@ fn a_killed_guest_comes_back_with_growing_pauses_unless_it_is_to_stay_down() {
     assert!(restarted(&cluster).iter().all(|name| name == "web1"));
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

@@ -34,7 +34,7 @@ fn x10_identical_output_of_many_nodes_is_shown_once() {
     assert_eq!(history.stdout.lines().count(), 7, "{history}");
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

@@ -74,23 +74,6 @@ fn crawl(browser: &Browser, start: &[String]) -> BTreeSet<String> {
     buttons
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn every_button_of_an_admin_leads_to_its_form() {
-        let cluster = untidy_cluster();
-        let web = serve(&cluster, "");
-        let Some(browser) = Browser::logged_in(&web, "admin") else { return };
-        let buttons = crawl(&browser, &[String::new()]);
-        for title in
-            ["Create instance", "Migrate", "Fail over", "Evacuate", "Restore", "Remove image", "Retry now"]
-        {
-            assert!(buttons.contains(title), "{title}: {buttons:?}");
-        }
-    }
-}
-
 mod long {
     use super::*;
 
@@ -112,5 +95,18 @@ mod long {
             format!("search?find={MARKUP}"),
         ];
         assert_eq!(Vec::from_iter(crawl(&browser, &typed)), ["Back", "Hook runs", "Log out"]);
+    }
+
+    #[test]
+    fn every_button_of_an_admin_leads_to_its_form() {
+        let cluster = untidy_cluster();
+        let web = serve(&cluster, "");
+        let Some(browser) = Browser::logged_in(&web, "admin") else { return };
+        let buttons = crawl(&browser, &[String::new()]);
+        for title in
+            ["Create instance", "Migrate", "Fail over", "Evacuate", "Restore", "Remove image", "Retry now"]
+        {
+            assert!(buttons.contains(title), "{title}: {buttons:?}");
+        }
     }
 }

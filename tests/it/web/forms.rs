@@ -100,61 +100,6 @@ fn bad_input_is_named_and_kept_in_the_form() {
     assert_eq!(cluster.last_job().id, before);
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn snapshots_backups_and_pools_are_managed() {
-        let cluster = Cluster::up(1);
-        cluster.ok("instance add -t file -s 2M -m 100M -n node1 -o none --no-start web1");
-        let web = serve(&cluster, "");
-        let Some(browser) = &Browser::logged_in(&web, "admin") else { return };
-        act(browser, "instances/web1", "Take snapshot", &[]);
-        cluster.ok("instance modify -m 200M web1");
-        act(browser, "instances/web1", "Back up", &[("node", "node1")]);
-        act(browser, "instances/web1#snapshots", "Clone", &[("name", "earlier")]);
-        assert_eq!(cluster.instance("earlier").memory_mib, 100);
-        act(browser, "instances/web1", "Roll back", &[("confirm", "web1")]);
-        act(browser, "instances/web1#snapshots", "Remove", &[]);
-        assert_eq!((cluster.instance("web1").memory_mib, cluster.instance("web1").snapshots.len()), (100, 0));
-
-        cluster.ok("backup export -n node1 --incremental web1");
-        cluster.ok("instance remove -f web1");
-        browser.press("Backups");
-        browser.press("web1");
-        browser.click("//tr[contains(., 'generation 1')]//a[.='Restore']");
-        browser.confirm(&[("name", "web2")]);
-        assert_eq!(cluster.instance("web2").memory_mib, 200);
-        act(browser, "backups/web1", "Verify", &[]);
-        act(browser, "backups/web1", "Remove", &[]);
-        assert_eq!(
-            Vec::from_iter(cluster.exports().into_iter().map(|it| it.generation.unwrap().number)),
-            [1]
-        );
-
-        act(browser, "backups", "Add schedule", &[("name", "nightly"), ("node", "node1"), ("tags", "prod")]);
-        act(browser, "backups", "Edit", &[("keep_daily", "3")]);
-        browser.press("Backups");
-        browser.see(&["3 daily, 4 weekly", "tags: prod"]);
-        act(browser, "backups", "Remove", &[]);
-        cluster.ok("backup schedule list").does_not_say("nightly");
-
-        let directory = cluster.dir().join("fast");
-        fs::create_dir(&directory).unwrap();
-        act(
-            browser,
-            "pools",
-            "Add pool",
-            &[("name", "fast"), ("params", &format!("dir={}", directory.display()))],
-        );
-        act(browser, "instances/web2", "Move disks", &[("pool", "fast")]);
-        assert_eq!(cluster.instance("web2").disks[0].pool, "fast");
-        act(browser, "instances/web2#state", "Remove", &[("confirm", "web2")]);
-        act(browser, "pools/fast", "Remove", &[]);
-        cluster.ok("storage list").does_not_say("fast");
-    }
-}
-
 mod long {
     use super::*;
 
@@ -207,5 +152,56 @@ mod long {
         act(browser, "networks/lan", "Disconnect", &[]);
         act(browser, "networks/lan", "Remove", &[]);
         cluster.ok("network list").does_not_say("lan");
+    }
+
+    #[test]
+    fn snapshots_backups_and_pools_are_managed() {
+        let cluster = Cluster::up(1);
+        cluster.ok("instance add -t file -s 2M -m 100M -n node1 -o none --no-start web1");
+        let web = serve(&cluster, "");
+        let Some(browser) = &Browser::logged_in(&web, "admin") else { return };
+        act(browser, "instances/web1", "Take snapshot", &[]);
+        cluster.ok("instance modify -m 200M web1");
+        act(browser, "instances/web1", "Back up", &[("node", "node1")]);
+        act(browser, "instances/web1#snapshots", "Clone", &[("name", "earlier")]);
+        assert_eq!(cluster.instance("earlier").memory_mib, 100);
+        act(browser, "instances/web1", "Roll back", &[("confirm", "web1")]);
+        act(browser, "instances/web1#snapshots", "Remove", &[]);
+        assert_eq!((cluster.instance("web1").memory_mib, cluster.instance("web1").snapshots.len()), (100, 0));
+
+        cluster.ok("backup export -n node1 --incremental web1");
+        cluster.ok("instance remove -f web1");
+        browser.press("Backups");
+        browser.press("web1");
+        browser.click("//tr[contains(., 'generation 1')]//a[.='Restore']");
+        browser.confirm(&[("name", "web2")]);
+        assert_eq!(cluster.instance("web2").memory_mib, 200);
+        act(browser, "backups/web1", "Verify", &[]);
+        act(browser, "backups/web1", "Remove", &[]);
+        assert_eq!(
+            Vec::from_iter(cluster.exports().into_iter().map(|it| it.generation.unwrap().number)),
+            [1]
+        );
+
+        act(browser, "backups", "Add schedule", &[("name", "nightly"), ("node", "node1"), ("tags", "prod")]);
+        act(browser, "backups", "Edit", &[("keep_daily", "3")]);
+        browser.press("Backups");
+        browser.see(&["3 daily, 4 weekly", "tags: prod"]);
+        act(browser, "backups", "Remove", &[]);
+        cluster.ok("backup schedule list").does_not_say("nightly");
+
+        let directory = cluster.dir().join("fast");
+        fs::create_dir(&directory).unwrap();
+        act(
+            browser,
+            "pools",
+            "Add pool",
+            &[("name", "fast"), ("params", &format!("dir={}", directory.display()))],
+        );
+        act(browser, "instances/web2", "Move disks", &[("pool", "fast")]);
+        assert_eq!(cluster.instance("web2").disks[0].pool, "fast");
+        act(browser, "instances/web2#state", "Remove", &[("confirm", "web2")]);
+        act(browser, "pools/fast", "Remove", &[]);
+        cluster.ok("storage list").does_not_say("fast");
     }
 }

@@ -94,20 +94,16 @@ fn run_table(text: &'static str, masters: &str) {
     assert!(runner.failures.is_empty(), "{}", runner.failures.join("\n"));
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn parameters_of_instances_take_effect_or_are_refused() {
-        run_table(INSTANCES, "1");
-    }
-}
-
 mod long {
     use super::*;
 
     #[test]
     fn parameters_of_other_resources_take_effect_or_are_refused() {
         run_table(OTHERS, "2");
+    }
+
+    #[test]
+    fn parameters_of_instances_take_effect_or_are_refused() {
+        run_table(INSTANCES, "1");
     }
 }
