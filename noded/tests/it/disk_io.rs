@@ -198,7 +198,8 @@ async fn a_storage_daemon_of_the_previous_release_is_kept_and_punches_holes() {
         .stderr(File::create(&trace).unwrap())
         .spawn()
         .unwrap();
-    wait_for(async || std::os::unix::net::UnixStream::connect(&control).ok()).await;
+    // The node finds it by its pid file, which it writes only after it has opened its sockets.
+    wait_for(async || (two.server(12).await.unsigned_abs() == released.id()).then_some(())).await;
 
     assert_eq!(two.serve(12, "node1").await.unwrap(), port);
     resync(&one, &two).await.unwrap();
