@@ -125,6 +125,8 @@ impl Facts {
 }
 
 const RECORD_FORMAT: JsonFormat = JsonFormat { version: 1 };
+/// An empty file beside the record, in a cluster with the fake hypervisor.
+const SIMULATED_MARKER: &str = "facts.simulated";
 
 /// What is known of the facts on disk, as `facts.json` keeps it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,7 +138,8 @@ struct FactsRecord {
     /// The nodes' addresses.
     #[serde(default)]
     members: BTreeSet<IpAddr>,
-    #[serde(default)]
+    /// Stored as [`SIMULATED_MARKER`], because 0.2.0 refuses a record with an unknown field after a rollback.
+    #[serde(skip)]
     simulate_load: bool,
     /// The boot in which they were written: the files are not synced, and may be empty after a loss of power.
     boot: String,
@@ -181,6 +184,7 @@ impl FactStore {
             }
             read => read?.map(FactsRecord::checked).unwrap_or_default(),
         };
+        let kept = FactsRecord { simulate_load: record.with_file_name(SIMULATED_MARKER).exists(), ..kept };
         let store =
             FactStore { data_dir, record, master_socket, writing: Mutex::default(), kept: Mutex::new(kept) };
         store.link_socket()?;
@@ -241,6 +245,7 @@ impl FactStore {
             write_whole(&path, text.as_bytes(), MODE_PUBLIC)?;
         }
         self.link_socket()?;
+        self.mark_simulated(facts.simulate_load)?;
         let next = FactsRecord {
             epoch,
             serial: facts.serial,
@@ -261,11 +266,21 @@ impl FactStore {
     pub fn clear(&self) -> Result<(), FileError> {
         let _writing = self.writing();
         remove_file_durably(&self.record)?;
+        self.mark_simulated(false)?;
         *self.kept() = FactsRecord::default();
         for name in FILES {
             remove_file_durably(&self.data_dir.join(name))?;
         }
         Ok(())
+    }
+
+    fn mark_simulated(&self, is_simulated: bool) -> Result<(), FileError> {
+        let marker = self.record.with_file_name(SIMULATED_MARKER);
+        match (marker.exists(), is_simulated) {
+            (false, true) => write_whole(&marker, b"", MODE_PRIVATE),
+            (true, false) => remove_file(&marker),
+            _ => Ok(()),
+        }
     }
 
     fn link_socket(&self) -> Result<(), FileError> {
@@ -369,6 +384,24 @@ mod tests {
         let link = fs::read_link(store.data_dir().join("master_socket")).unwrap();
         assert_eq!(link, bench.folder.path().join("master.sock"));
         assert_eq!(fs::read_dir(store.data_dir()).unwrap().count(), 10, "nothing else is left there");
+    }
+
+    #[test]
+    fn simulated_load_survives_a_restart_and_the_record_has_only_the_fields_of_0_2_0() {
+        let bench = Bench::new();
+        for simulate_load in [true, false, true] {
+            bench.open().put(1, &Facts { simulate_load, ..facts(1, &["node1"]) }).unwrap();
+            let store = bench.open();
+            assert_eq!(store.simulates_load(), simulate_load);
+            let record: BTreeMap<String, serde_json::Value> =
+                serde_json::from_slice(&fs::read(&store.record).unwrap()).unwrap();
+            assert_eq!(
+                Vec::from_iter(record.keys()),
+                ["boot", "clients", "epoch", "members", "serial", "version"]
+            );
+        }
+        bench.open().clear().unwrap();
+        assert!(!bench.open().simulates_load());
     }
 
     #[test]
