@@ -56,6 +56,9 @@ fn an_allocators_answer_is_checked_like_any_other_choice() {
         cluster.gnt(&add("second", "file", "-I site")).exits(1).says(&[words]);
     }
     cluster.gnt(&add("second", "file", "-I other")).exits(2).says(&["no iallocator other", "allocator_dir"]);
+    for command in ["migrate", "evacuate"] {
+        cluster.gnt(&format!("node {command} -f -I other node3")).exits(2).says(&["no iallocator other"]);
+    }
     cluster.ok("cluster modify --default-iallocator hail").says(&["nothing to change"]);
     cluster.gnt("cluster modify --default-iallocator site").exits(2).says(&["site", "expected hail"]);
     cluster.gnt(&add("second", "file", "-I ../site")).exits(2).says(&["../site"]);

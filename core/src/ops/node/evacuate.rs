@@ -86,6 +86,10 @@ impl Operation for NodeEvacuate {
         std::iter::once(&mut self.name).chain(&mut self.new_secondary).map(KnownName::Node).collect()
     }
 
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
     fn redact(&mut self) {}
 
     fn locks(&self) -> Locks {

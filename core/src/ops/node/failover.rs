@@ -62,6 +62,10 @@ impl Operation for NodeFailover {
         vec![KnownName::Node(&mut self.name)]
     }
 
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
     fn redact(&mut self) {}
 
     fn locks(&self) -> Locks {

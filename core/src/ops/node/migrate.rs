@@ -51,6 +51,10 @@ impl Operation for NodeMigrate {
         vec![KnownName::Node(&mut self.name)]
     }
 
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
     fn redact(&mut self) {}
 
     fn locks(&self) -> Locks {
