@@ -36,7 +36,7 @@ fails on 1 'systemctl is-enabled muster-web'
 : "A host that was set up by hand keeps its choice of daemons."
 boot 2
 on 2 'dpkg-deb -x /mnt/muster_*.deb unpacked; install -t /usr/sbin unpacked/usr/sbin/*'
-sed -n '/^## Installing with Cargo$/,/^## /p' "$MUSTER_LAB_SOURCE/docs/install.md" | grep -e '^gnt ' -e '^systemd-' -e '^for ' >shared/commands
+sed -n '/^## Installing with Cargo$/,/^## /p' "$MUSTER_LAB_SOURCE/docs/install.md" | sed -n '/^gnt /p; /^systemd-/p; /^for /,/^done$/p' >shared/commands
 on 2 '. /mnt/commands; id muster-web; systemctl enable --now muster-hooksrv'
 daemon=$(on 2 'pgrep -x muster-hooksrv')
 on 2 'apt -y install /mnt/*.deb' >installed 2>&1
