@@ -80,6 +80,8 @@ if [ "$purpose" = tests ]; then
     if lacks git; then missing="$missing git"; fi
     if lacks jq; then missing="$missing jq"; fi
     if lacks swtpm; then missing="$missing swtpm"; fi
+    [ -e /usr/bin/restic ] || missing="$missing restic"
+    if lacks fusermount3; then missing="$missing fuse3"; fi
     [ -e /usr/sbin/nft ] || missing="$missing nftables"
     if lacks xz; then missing="$missing xz-utils"; fi
     if lacks pzstd; then missing="$missing zstd"; fi
@@ -109,6 +111,8 @@ if [ -n "$labs" ]; then
     need lintian systemd-container
     # For tests/storage/ceph_lab.sh.
     need ceph-mon ceph-osd ceph-common qemu-block-extra
+    # For tests/storage/s3_lab.sh, and an SFTP server that starts no service.
+    need radosgw curl dropbear-bin openssh-sftp-server
 fi
 if [ -n "$purpose" ] && [ ! -e /usr/share/OVMF/OVMF_CODE_4M.fd ]; then missing="$missing ovmf"; fi
 if [ -n "$purpose" ] && lacks ssh; then missing="$missing openssh-client"; fi
