@@ -9,8 +9,8 @@ use std::{
 use muster_core::{
     engine::{GlobalRun, HooksCall},
     hooks::{
-        Env, HookPhase, HookPolicy, HookResult, NodeAnswer, NodeOutput, NodeReport, NotReached, SCRIPTS_MAX,
-        ScriptResult, VARIABLE_PREFIX,
+        Env, ExitCodes, HookPhase, HookPolicy, HookResult, NodeAnswer, NodeOutput, NodeReport, NotReached,
+        OnError, OnTimeout, SCRIPTS_MAX, ScriptResult, VARIABLE_PREFIX,
     },
 };
 use muster_proto::{
@@ -68,6 +68,29 @@ fn wire_name(name: &str) -> String {
 }
 
 impl RunHooks {
+    /// Describes scripts that are a step of a job. They run at most once, and no policy excuses an error.
+    pub(crate) fn as_step(job: &muster_core::engine::Job, step: &str, prefix: &str) -> Option<Self> {
+        let prepared = job.prepared()?;
+        let policy = HookPolicy {
+            on_error: Some(OnError::Stop),
+            exit_codes: ExitCodes::Strict,
+            timeout: OnTimeout::default(),
+            defer: false,
+            ..prepared.policy.of(&HookPhase::Pre.directory(prefix))
+        };
+        Some(RunHooks {
+            call_id: format!("{}-{}/{step}/1", job.id(), job.submission.uuid.simple()),
+            job: job.id(),
+            phase: HookPhase::Pre,
+            prefix: prefix.to_owned(),
+            env: prepared.env.clone(),
+            policy,
+            probe: false,
+            global: None,
+            files: prepared.files(),
+        })
+    }
+
     /// Describes a call of the engine, with its ID on the wire.
     pub fn of(call_id: String, call: HooksCall) -> Self {
         let HooksCall { id, node: _, phase, prefix, env, policy, probe, global, files } = call;

@@ -9,10 +9,7 @@ use futures::future::try_join_all;
 use muster_core::{
     calls::Output,
     engine::{DirectoryRun, Input},
-    hooks::{
-        ExitCodes, HookPhase, HookPolicy, NodeAnswer, Objection, OnError, OnTimeout, ROLL_DIRECTORY,
-        ROLL_PREFIX, ScriptOutcome,
-    },
+    hooks::{NodeAnswer, Objection, ROLL_DIRECTORY, ROLL_PREFIX, ScriptOutcome},
     names::NodeName,
     ops::roll_env,
     text::{duration, visible_line},
@@ -76,27 +73,8 @@ impl ScriptRun<'_> {
     }
 
     fn request(&self, id: u64) -> Option<RunHooks> {
-        let job = self.handle.view.job(id)?.job;
-        let prepared = job.prepared()?;
-        // A failed upgrade must not be followed by the reboot.
-        let policy = HookPolicy {
-            on_error: Some(OnError::Stop),
-            exit_codes: ExitCodes::Strict,
-            timeout: OnTimeout::default(),
-            defer: false,
-            ..prepared.policy.of(ROLL_DIRECTORY)
-        };
-        Some(RunHooks {
-            call_id: format!("{id}-{}/roll/1", job.submission.uuid.simple()),
-            job: id,
-            phase: HookPhase::Pre,
-            prefix: ROLL_PREFIX.to_owned(),
-            env: roll_env(prepared.env.clone(), policy.version, &self.node),
-            policy,
-            probe: false,
-            global: None,
-            files: prepared.files(),
-        })
+        let run = RunHooks::as_step(&self.handle.view.job(id)?.job, "roll", ROLL_PREFIX)?;
+        Some(RunHooks { env: roll_env(run.env, run.policy.version, &self.node), ..run })
     }
 
     /// Waits for the end of the scripts. Returns the interruption, if they ended in a way that only a reboot excuses.
