@@ -52,5 +52,6 @@ pub(crate) mod roll;
 pub(crate) mod running_guests;
 pub(crate) mod sessions;
 pub(crate) mod state;
+pub(crate) mod store_copy;
 pub(crate) mod stray_guests;
 pub(crate) mod watcher;

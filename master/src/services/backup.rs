@@ -10,7 +10,7 @@ use std::{
 
 use futures::Stream;
 use muster_core::model::Cluster;
-use muster_host::{error_chain, hex_of};
+use muster_host::hex_of;
 use muster_proto::{
     transport::Peer,
     v1::{self, BackupChunk, BackupEnd, backup_chunk::Part, backup_service_server::BackupService},
@@ -19,15 +19,17 @@ use sha2::{Digest, Sha256};
 use tokio::{
     fs::File,
     io::AsyncReadExt,
-    sync::{Mutex, MutexGuard, mpsc},
-    task::spawn_blocking,
+    sync::{Mutex, mpsc},
     time::timeout,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use crate::{
-    leader::cluster_handle::ClusterHandle,
+    leader::{
+        cluster_handle::ClusterHandle,
+        store_copy::{self, internal},
+    },
     pki::cluster_keys::KeyManager,
     store::{self, Contents, keys},
 };
@@ -47,9 +49,7 @@ pub(crate) struct Backups {
 
 /// Held by the backup that is being sent; there is one at a time.
 static TURN: Mutex<()> = Mutex::const_new(());
-type Turn = MutexGuard<'static, ()>;
 
-type Made = (std::fs::File, Contents, Turn);
 type Chunks = Pin<Box<dyn Stream<Item = Result<BackupChunk, Status>> + Send>>;
 
 impl BackupService for Backups {
@@ -60,11 +60,7 @@ impl BackupService for Backups {
         let turn = TURN.try_lock().map_err(|_| {
             Status::resource_exhausted("another backup is in progress; try again when it has finished")
         })?;
-        self.handle.store_is_written().await?;
-        let path = self.store.clone();
-        let (file, contents, turn) = spawn_blocking(move || make(path, turn))
-            .await
-            .map_err(|error| Status::internal(error.to_string()))??;
+        let (file, contents) = store_copy::take(&self.handle, self.store.clone()).await?;
         let cluster = store::cluster_from(&contents.records).map_err(internal)?;
         let cluster = cluster.ok_or_else(|| Status::failed_precondition("this host has no cluster"))?;
         let end = end_of(&self.store, &cluster, &contents);
@@ -112,20 +108,6 @@ fn end_of(store: &Path, cluster: &Cluster, contents: &Contents) -> BackupEnd {
         archived_jobs: contents.archived,
         ca_directory: store.parent().unwrap_or(store).display().to_string(),
     }
-}
-
-fn internal(error: impl std::error::Error) -> Status {
-    Status::internal(error_chain(&error))
-}
-
-/// Makes the copy and opens it; it has no name any more then, so that nothing of it stays, however this ends. The turn is
-/// held here too: a client that goes away does not end the copying.
-fn make(store: PathBuf, turn: Turn) -> Result<Made, Status> {
-    let copy = store::snapshot_path(&store);
-    let contents = store::snapshot(&store, &copy).map_err(internal)?;
-    let opened = std::fs::File::open(&copy);
-    std::fs::remove_file(&copy).map_err(internal)?;
-    Ok((opened.map_err(internal)?, contents, turn))
 }
 
 /// Sends the file and what it is; a client that went away is no error.
