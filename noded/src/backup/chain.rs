@@ -24,12 +24,12 @@ use crate::{
 const DEPTH_MAX: usize = 2 * GENERATIONS_MAX;
 
 /// A chunk that is not all zeros.
-#[derive(Debug)]
-struct Stored {
+#[derive(Debug, Default)]
+pub(super) struct Stored {
     /// The position of its layer in the chain.
-    depth: usize,
-    offset: u64,
-    sum: Checksum,
+    pub(super) depth: usize,
+    pub(super) offset: u64,
+    pub(super) sum: Checksum,
 }
 
 /// The open files of a disk, each list from the oldest.
@@ -90,7 +90,7 @@ impl Chain {
     }
 
     /// Locates the data of the next window, by chunk.
-    fn window(&mut self, window: u64) -> Result<BTreeMap<u64, Stored>> {
+    pub(super) fn window(&mut self, window: u64) -> Result<BTreeMap<u64, Stored>> {
         let (mut sums, mut places, end) =
             (BTreeMap::new(), BTreeMap::new(), (self.size / CHUNK).min((window + 1) * WINDOW));
         for reader in &mut self.sums {
@@ -165,16 +165,7 @@ impl Chain {
                 }) {
                     continue;
                 }
-                layer.read(offset, &mut data)?;
-                if checksum(&data) != sum {
-                    return Err(damaged(
-                        &layer.path,
-                        format!(
-                            "the data at offset {} of the disk does not match its checksum",
-                            chunk * CHUNK
-                        ),
-                    ));
-                }
+                self.read_chunk(chunk, &Stored { depth, offset, sum }, &mut data)?;
                 sink(chunk * CHUNK, &data)?;
                 read += CHUNK;
                 if read.is_multiple_of(CACHED_BYTES_MAX) {
@@ -186,7 +177,19 @@ impl Chain {
         Ok(())
     }
 
-    fn evict(&self) {
+    pub(super) fn read_chunk(&self, chunk: u64, stored: &Stored, data: &mut [u8]) -> Result<()> {
+        let layer = &self.layers[stored.depth];
+        layer.read(stored.offset, data)?;
+        if checksum(data) != stored.sum {
+            return Err(damaged(
+                &layer.path,
+                format!("the data at offset {} of the disk does not match its checksum", chunk * CHUNK),
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn evict(&self) {
         self.layers.iter().for_each(|layer| page_cache::evict_all(&layer.file));
     }
 }
