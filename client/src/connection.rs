@@ -25,7 +25,7 @@ use muster_proto::{
         hook_set_service_client::HookSetServiceClient, image_service_client::ImageServiceClient,
         job_filter_service_client::JobFilterServiceClient, job_service_client::JobServiceClient,
         login_service_client::LoginServiceClient, master_service_client::MasterServiceClient,
-        notification_service_client::NotificationServiceClient,
+        notification_service_client::NotificationServiceClient, offsite_service_client::OffsiteServiceClient,
         operation_service_client::OperationServiceClient, ovf_service_client::OvfServiceClient,
         placement_service_client::PlacementServiceClient, query_service_client::QueryServiceClient,
         schedule_service_client::ScheduleServiceClient, summary_service_client::SummaryServiceClient,
@@ -415,6 +415,11 @@ impl Master {
     /// Returns the client that lists backup schedules.
     pub fn schedules(&self) -> ScheduleServiceClient<Line> {
         ScheduleServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Remotes and restore drills.
+    pub fn offsite(&self) -> OffsiteServiceClient<Line> {
+        OffsiteServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// Balancing and capacity planning.

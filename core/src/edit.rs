@@ -20,6 +20,7 @@ use crate::{
     names::{ClientName, ClusterName, InstanceName, NodeName, OsName},
     networks::Network,
     node_access::NodeAccess,
+    offsite::OffsiteChange,
     os_image::OsImage,
     recovery::GuardRecord,
     storage::Pools,
@@ -95,6 +96,9 @@ pub enum Edit {
     },
     BackupSchedulesSet {
         schedules: Arc<BackupSchedules>,
+    },
+    Offsite {
+        change: OffsiteChange,
     },
     /// A move from Ganeti begins, is brought up to date, or ends.
     TransitionSet {
@@ -239,6 +243,8 @@ pub enum ConfigPart {
     Roll,
     Pools,
     BackupSchedules,
+    Remotes,
+    BackupHistory(Uuid),
     Transition,
     Unconfirmed,
     /// Everything: the cluster came to be.
@@ -264,6 +270,8 @@ impl ConfigPart {
             | ConfigPart::Roll
             | ConfigPart::Pools
             | ConfigPart::BackupSchedules
+            | ConfigPart::Remotes
+            | ConfigPart::BackupHistory(_)
             | ConfigPart::Transition
             | ConfigPart::Unconfirmed
             | ConfigPart::All
@@ -315,6 +323,7 @@ impl Edit {
             | Edit::Confirm { .. }
             | Edit::PoolsSet { .. }
             | Edit::BackupSchedulesSet { .. }
+            | Edit::Offsite { .. }
             | Edit::TransitionSet { .. }
             | Edit::TrackedPut { .. }
             | Edit::ExportChange { .. }
@@ -354,6 +363,9 @@ impl Edit {
             Edit::RollSet { .. } => ConfigPart::Roll,
             Edit::PoolsSet { .. } => ConfigPart::Pools,
             Edit::BackupSchedulesSet { .. } => ConfigPart::BackupSchedules,
+            Edit::Offsite { change } => {
+                change.instance().map_or(ConfigPart::Remotes, ConfigPart::BackupHistory)
+            }
             Edit::TransitionSet { .. } | Edit::TrackedPut { .. } => ConfigPart::Transition,
             Edit::NodePin { node, .. } | Edit::NodeModeSet { node, .. } | Edit::NodeRemove { node } => {
                 ConfigPart::Node(node.clone())
@@ -434,6 +446,8 @@ impl Edit {
             Edit::RollSet { roll } => cluster.roll = roll,
             Edit::PoolsSet { pools } => cluster.pools = pools,
             Edit::BackupSchedulesSet { schedules } => cluster.backup_schedules = schedules,
+            Edit::Offsite { change } => change
+                .apply(&mut cluster.offsite, |uuid| cluster.instances.values().any(|it| it.uuid == uuid)),
             Edit::TransitionSet { transition } => cluster.transition = transition,
             Edit::TrackedPut { tracked } => track(cluster, tracked),
             Edit::ExportPut { export } => cluster.exports.insert(export.uuid, *export),

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     devices::Mac,
-    names::{ClientName, GroupName, InstanceName, NetworkName, NodeName, OsName, ProjectName},
+    names::{ClientName, GroupName, InstanceName, NetworkName, NodeName, OsName, ProjectName, RemoteName},
 };
 
 /// The mode in which a lock is held.
@@ -51,6 +51,10 @@ pub enum LockName<'a> {
     Export(&'a str, &'a NodeName),
     /// All exports on a node: alone for whoever names one by its uuid, as it is not known yet of which instance it is.
     Exports(&'a NodeName),
+    /// The content of a remote. Only pruning and its removal hold it alone.
+    Remote(&'a RemoteName),
+    /// The uploads of an instance, or else of the configuration, to a remote.
+    Upload(&'a RemoteName, Option<&'a InstanceName>),
     /// The name of an image that is being added.
     Image(&'a OsName),
     /// An address that an instance gets.
@@ -96,6 +100,10 @@ impl fmt::Display for LockName<'_> {
             LockName::Client(name) => write!(f, "client:{name}"),
             LockName::Export(export, node) => write!(f, "export:{export}@{node}"),
             LockName::Exports(node) => write!(f, "exports:{node}"),
+            LockName::Remote(name) => write!(f, "remote:{name}"),
+            LockName::Upload(remote, name) => {
+                write!(f, "upload:{}@{remote}", name.map_or("", InstanceName::as_str))
+            }
             LockName::Image(name) => write!(f, "image:{name}"),
             LockName::Volume(name) => write!(f, "volume:{name}"),
             LockName::Ip(ip) => write!(f, "ip:{ip}"),

@@ -37,6 +37,7 @@ use crate::{
     names::{ClientName, ClusterName, NodeName, OsName},
     networks::Network,
     node_access::NodeAccess,
+    offsite::Offsite,
     os_image::OsImage,
     shared_map::SharedMap,
     storage::Pools,
@@ -101,6 +102,8 @@ pub struct Cluster {
     pub pools: Arc<Pools>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub backup_schedules: Arc<BackupSchedules>,
+    #[serde(default, skip_serializing_if = "Offsite::is_empty")]
+    pub offsite: Offsite,
     /// Set during a move from Ganeti.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transition: Option<Arc<Transition>>,

@@ -172,6 +172,7 @@ name_type!(
 
 name_type!(SnapshotName, "snapshot name", label);
 name_type!(ScheduleName, "schedule name", label);
+name_type!(RemoteName, "remote name", label);
 name_type!(ProjectName, "project name", label);
 name_type!(UserName, "user name", label);
 name_type!(TokenName, "token name", label);

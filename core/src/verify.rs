@@ -55,6 +55,8 @@ codes! {
         "Correct its instances and tags, or remove it.";
     ClusterCertificate = "ECLUSTERCERT", "Cluster keys",
         "Run the command in the message as root on the master.";
+    ClusterRemote = "ECLUSTERREMOTE", "Backup remote",
+        "Remove the cause; the master retries. A restored cluster must take its remotes over.";
     ClusterEpoch = "ECLUSTEREPOCH", "The master takes no jobs",
         "Remove the cause in the message. Most master candidates must run and reach each other.";
     ClusterImage = "ECLUSTERIMAGE", "Missing image",
@@ -69,6 +71,10 @@ codes! {
         "Correct the master's hook source, then run gnt-hooks sync.";
     InstanceBackup = "EINSTANCEBACKUP", "Failed or missed backup",
         "Remove the cause; the schedule retries. A manual backup covers the gap.";
+    InstanceDrill = "EINSTANCEDRILL", "Failed or overdue restore drill",
+        "The backup may not boot. Read the drill's job, remove the cause, and run the drill again.";
+    InstanceUpload = "EINSTANCEUPLOAD", "Failed or overdue upload",
+        "Remove the cause; the master retries. The local backups are unaffected.";
     InstanceMirror = "EINSTANCEMIRROR", "Replica out of sync",
         "A failover would lose writes. Once the secondary node is up, resync.";
     InstancePlacement = "EINSTANCEPLACEMENT", "Broken placement rule",

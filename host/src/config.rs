@@ -69,6 +69,7 @@ struct Written {
     extstorage_dirs: Option<Vec<String>>,
     export_dir: Option<String>,
     tap_script: Option<String>,
+    restic_program: Option<String>,
     replica_timeout_s: Option<NonZeroU32>,
     host_root: Option<String>,
     guest_uids: Option<String>,
@@ -144,6 +145,7 @@ pub struct Config {
     pub export_dir: PathBuf,
     /// The site's script that sets up tap devices, if it is executable.
     pub tap_script: PathBuf,
+    pub restic_program: PathBuf,
     /// How long a replica may complete no write before it is disconnected, if not for the default time.
     pub replica_timeout_s: Option<NonZeroU32>,
     /// The host's root directory as the daemon sees it; another one than `/` in a container. Facts are read below it.
@@ -212,6 +214,7 @@ impl Config {
             extstorage_dirs: search_path("extstorage_dirs", &written.extstorage_dirs, "extstorage")?,
             export_dir: directory("export_dir", &written.export_dir, "/srv/muster/export")?,
             tap_script: directory("tap_script", &written.tap_script, "/etc/ganeti/kvm-vif-bridge")?,
+            restic_program: directory("restic_program", &written.restic_program, "/usr/bin/restic")?,
             replica_timeout_s: written.replica_timeout_s,
             host_root: directory("host_root", &written.host_root, "/")?,
             guest_uids: guest_uids

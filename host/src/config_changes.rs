@@ -64,6 +64,7 @@ impl Config {
             os_dir: node(Applied),
             os_search_path: node(Applied),
             tap_script: node(Applied),
+            restic_program: node(NeedsRestart),
             replica_timeout_s: node(Applied),
             hooks_dir: node(NeedsRestart),
             storage_dir: node(NeedsRestart),

@@ -49,7 +49,7 @@ mod subcommands;
 mod transfers;
 mod volume_calls;
 
-pub use backup::read_backup_disk;
+pub use backup::{read_backup_disk, unpack_segments};
 pub use cancel::{Cancel, Cancelled};
 pub use guest_users::GuestUserError;
 pub use network::NetworkError;

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::{
+    backup::offsite::Workspace,
     call_registry::{NodeAnswer, NodeCalls, NodeProgress},
     captures::ActiveCaptures,
     console_sessions::ConsoleSessions,
@@ -68,6 +69,7 @@ pub(crate) struct Node {
     pub(crate) heartbeats: Option<Heartbeats>,
     pub(crate) exports: Arc<dyn ExportStore>,
     pub(crate) export_dir: PathBuf,
+    pub(crate) restic: Arc<Workspace>,
     pub(crate) captures: ActiveCaptures,
     /// Copies that other nodes' guests write to.
     pub(crate) serving: Arc<Serving>,
@@ -128,6 +130,7 @@ impl Node {
             serving,
             exports: file_exports(&config.export_dir)?,
             export_dir: config.export_dir.clone(),
+            restic: Arc::new(Workspace::open(config)),
             captures: ActiveCaptures::default(),
             ganeti: GanetiHost(config.host_root.clone()),
             faults: Faults::new(folder.join("faults.toml")),

@@ -6,6 +6,7 @@ mod labels;
 mod manifests;
 mod pools;
 mod recovery;
+mod remotes;
 mod transfer;
 
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
@@ -385,6 +386,25 @@ impl NodeService for NodeGrpc {
         let context = MasterContext::parse(request.get_ref().context.clone())?;
         drop(self.agent.admit(Peer::of(&request)?, context, Access::Read).await?);
         manifests::read(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn query_remote(
+        &self,
+        request: Request<v1::QueryRemoteRequest>,
+    ) -> Result<Response<v1::QueryRemoteResponse>, Status> {
+        let context = MasterContext::parse(request.get_ref().context.clone())?;
+        drop(self.agent.admit(Peer::of(&request)?, context, Access::Read).await?);
+        remotes::query(self.node.restic.clone(), request.into_inner()).await.map(Response::new)
+    }
+
+    async fn stage_configuration(
+        &self,
+        request: Request<v1::StageConfigurationRequest>,
+    ) -> Result<Response<v1::StageConfigurationResponse>, Status> {
+        let context = MasterContext::parse(request.get_ref().context.clone())?;
+        drop(self.agent.admit_greeted(Peer::of(&request)?, context, Access::Write).await?);
+        remotes::stage(self.node.restic.clone(), request.into_inner()).await?;
+        Ok(Response::new(v1::StageConfigurationResponse {}))
     }
 
     async fn read_ganeti(

@@ -6439,6 +6439,807 @@ pub mod backup_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetOffsiteStatusRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OffsiteStatus {
+    #[prost(message, repeated, tag = "1")]
+    pub remotes: ::prost::alloc::vec::Vec<RemoteInfo>,
+    #[prost(message, repeated, tag = "2")]
+    pub tasks: ::prost::alloc::vec::Vec<OffsiteTask>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteInfo {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// All fields but secrets_id are set.
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<RemoteSettings>,
+}
+/// Work that the master repeats.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OffsiteTask {
+    /// upload, drill, save-config or prune.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub instance: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub remote: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in ScheduledBackup.
+    #[prost(string, tag = "4")]
+    pub status: ::prost::alloc::string::String,
+    /// The last success; for an upload, the time of its generation.
+    #[prost(uint64, optional, tag = "5")]
+    pub last_ms: ::core::option::Option<u64>,
+    /// The error, or what it waits for.
+    #[prost(string, tag = "6")]
+    pub detail: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRemoteBackupsRequest {
+    #[prost(string, tag = "1")]
+    pub remote: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub instance: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RemoteBackups {
+    /// From the oldest.
+    #[prost(message, repeated, tag = "1")]
+    pub backups: ::prost::alloc::vec::Vec<RemoteBackup>,
+    /// The number of snapshots in a format that this release cannot read.
+    #[prost(uint64, tag = "2")]
+    pub unknown: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteBackup {
+    #[prost(message, optional, tag = "1")]
+    pub label: ::core::option::Option<BackupLabel>,
+    /// restic's snapshot with the record, or with the configuration.
+    #[prost(string, tag = "2")]
+    pub snapshot: ::prost::alloc::string::String,
+    /// restic's snapshot with the disks; unset for a configuration.
+    #[prost(string, optional, tag = "3")]
+    pub data: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The description of a backup. For a configuration, owner and name are those of the cluster.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupLabel {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub owner: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "5")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, tag = "6")]
+    pub generation: u32,
+    #[prost(uint64, tag = "7")]
+    pub created_ms: u64,
+    #[prost(uint64, tag = "8")]
+    pub size_mib: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteSecrets {
+    /// restic's password.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// For S3; the last two are optional.
+    #[prost(string, tag = "2")]
+    pub access_key_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub secret_access_key: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub ca: ::prost::alloc::string::String,
+    /// For SFTP.
+    #[prost(string, tag = "6")]
+    pub ssh_key: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub known_hosts: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoreRemoteSecretsRequest {
+    /// If this remote exists, empty values are taken from it.
+    #[prost(string, tag = "1")]
+    pub remote: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub secrets: ::core::option::Option<RemoteSecrets>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoreRemoteSecretsResponse {
+    #[prost(string, tag = "1")]
+    pub secrets_id: ::prost::alloc::string::String,
+}
+/// Unset fields keep their value, or the default in docs/offsite-backups.md. A new remote needs the first two.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteSettings {
+    #[prost(string, optional, tag = "1")]
+    pub location: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    pub secrets_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// The node that lists, checks and prunes it.
+    #[prost(string, optional, tag = "3")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, optional, tag = "4")]
+    pub keep_last: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "5")]
+    pub keep_daily: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "6")]
+    pub keep_weekly: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "7")]
+    pub keep_monthly: ::core::option::Option<u32>,
+    /// The limit of each upload in MiB/s; 0 for none.
+    #[prost(uint32, optional, tag = "8")]
+    pub bandwidth: ::core::option::Option<u32>,
+    /// Most uploads that the master starts at a time.
+    #[prost(uint32, optional, tag = "9")]
+    pub parallel: ::core::option::Option<u32>,
+    /// An upload is overdue after this time.
+    #[prost(uint64, optional, tag = "10")]
+    pub window_ms: ::core::option::Option<u64>,
+    #[prost(bool, optional, tag = "11")]
+    pub append_only: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "12")]
+    pub read_only: ::core::option::Option<bool>,
+}
+/// OP_BACKUP_REMOTE_ADD
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteAdd {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Creates the repository. An existing one is read-only by default.
+    #[prost(bool, tag = "2")]
+    pub create: bool,
+    #[prost(message, optional, tag = "3")]
+    pub settings: ::core::option::Option<RemoteSettings>,
+}
+/// OP_BACKUP_REMOTE_MODIFY
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<RemoteSettings>,
+}
+/// OP_BACKUP_REMOTE_REMOVE
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_BACKUP_REMOTE_CHECK
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteCheck {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub read_data: bool,
+}
+/// OP_BACKUP_REMOTE_PRUNE
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemotePrune {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The IDs of the backups to delete instead of the expired ones.
+    #[prost(string, repeated, tag = "2")]
+    pub forget: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_BACKUP_REMOTE_SAVE
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteSave {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// One backup of an instance, by default its newest generation on any node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupChoice {
+    #[prost(string, optional, tag = "1")]
+    pub remote: ::core::option::Option<::prost::alloc::string::String>,
+    /// The node that has the backup, or reads the remote.
+    #[prost(string, optional, tag = "2")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, optional, tag = "3")]
+    pub generation: ::core::option::Option<u32>,
+    #[prost(string, optional, tag = "4")]
+    pub id: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_BACKUP_UPLOAD
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupUpload {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub remote: ::prost::alloc::string::String,
+    /// As in BackupChoice.
+    #[prost(string, optional, tag = "3")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, optional, tag = "4")]
+    pub generation: ::core::option::Option<u32>,
+    #[prost(string, optional, tag = "5")]
+    pub id: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Generated client implementations.
+pub mod offsite_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct OffsiteServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl OffsiteServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> OffsiteServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> OffsiteServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            OffsiteServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists the remotes, and the state of uploads, drills and pruning. It contacts no remote.
+        pub async fn get_offsite_status(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetOffsiteStatusRequest>,
+        ) -> std::result::Result<tonic::Response<super::OffsiteStatus>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.OffsiteService/GetOffsiteStatus",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.OffsiteService", "GetOffsiteStatus"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reads the list of complete backups from a remote.
+        pub async fn list_remote_backups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListRemoteBackupsRequest>,
+        ) -> std::result::Result<tonic::Response<super::RemoteBackups>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.OffsiteService/ListRemoteBackups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.OffsiteService", "ListRemoteBackups"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores secrets with the cluster's keys, so that no job contains them. They are deleted unless a job uses them within
+        /// ten minutes.
+        pub async fn store_remote_secrets(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StoreRemoteSecretsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StoreRemoteSecretsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.OffsiteService/StoreRemoteSecrets",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.OffsiteService", "StoreRemoteSecrets"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod offsite_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with OffsiteServiceServer.
+    pub trait OffsiteService: std::marker::Send + std::marker::Sync + 'static {
+        /// Lists the remotes, and the state of uploads, drills and pruning. It contacts no remote.
+        fn get_offsite_status(
+            &self,
+            request: tonic::Request<super::GetOffsiteStatusRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::OffsiteStatus>, tonic::Status>> + std::marker::Send;
+        /// Reads the list of complete backups from a remote.
+        fn list_remote_backups(
+            &self,
+            request: tonic::Request<super::ListRemoteBackupsRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::RemoteBackups>, tonic::Status>> + std::marker::Send;
+        /// Stores secrets with the cluster's keys, so that no job contains them. They are deleted unless a job uses them within
+        /// ten minutes.
+        fn store_remote_secrets(
+            &self,
+            request: tonic::Request<super::StoreRemoteSecretsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::StoreRemoteSecretsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    #[derive(Debug)]
+    pub struct OffsiteServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> OffsiteServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for OffsiteServiceServer<T>
+    where
+        T: OffsiteService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.OffsiteService/GetOffsiteStatus" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetOffsiteStatusSvc<T: OffsiteService>(pub Arc<T>);
+                    impl<
+                        T: OffsiteService,
+                    > tonic::server::UnaryService<super::GetOffsiteStatusRequest>
+                    for GetOffsiteStatusSvc<T> {
+                        type Response = super::OffsiteStatus;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetOffsiteStatusRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as OffsiteService>::get_offsite_status(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetOffsiteStatusSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.OffsiteService/ListRemoteBackups" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListRemoteBackupsSvc<T: OffsiteService>(pub Arc<T>);
+                    impl<
+                        T: OffsiteService,
+                    > tonic::server::UnaryService<super::ListRemoteBackupsRequest>
+                    for ListRemoteBackupsSvc<T> {
+                        type Response = super::RemoteBackups;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListRemoteBackupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as OffsiteService>::list_remote_backups(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListRemoteBackupsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.OffsiteService/StoreRemoteSecrets" => {
+                    #[allow(non_camel_case_types)]
+                    struct StoreRemoteSecretsSvc<T: OffsiteService>(pub Arc<T>);
+                    impl<
+                        T: OffsiteService,
+                    > tonic::server::UnaryService<super::StoreRemoteSecretsRequest>
+                    for StoreRemoteSecretsSvc<T> {
+                        type Response = super::StoreRemoteSecretsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StoreRemoteSecretsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as OffsiteService>::store_remote_secrets(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StoreRemoteSecretsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for OffsiteServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.OffsiteService";
+    impl<T> tonic::server::NamedService for OffsiteServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteAccess {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub location: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub bandwidth: u32,
+    #[prost(string, tag = "4")]
+    pub secrets_id: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "5")]
+    pub secrets: ::core::option::Option<RemoteSecrets>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Retention {
+    #[prost(uint32, tag = "1")]
+    pub last: u32,
+    #[prost(uint32, tag = "2")]
+    pub daily: u32,
+    #[prost(uint32, tag = "3")]
+    pub weekly: u32,
+    #[prost(uint32, tag = "4")]
+    pub monthly: u32,
+}
+/// The number of a disk's segment files, and the digest of their names.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Segments {
+    #[prost(uint64, tag = "1")]
+    pub count: u64,
+    #[prost(string, tag = "2")]
+    pub sha256: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoteTask {
+    #[prost(oneof = "remote_task::Task", tags = "1, 2, 3, 4, 5")]
+    pub task: ::core::option::Option<remote_task::Task>,
+}
+/// Nested message and enum types in `RemoteTask`.
+pub mod remote_task {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Open {
+        #[prost(bool, tag = "1")]
+        pub creates: bool,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Upload {
+        #[prost(string, tag = "1")]
+        pub directory: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub name: ::prost::alloc::string::String,
+        #[prost(message, optional, tag = "3")]
+        pub label: ::core::option::Option<super::BackupLabel>,
+    }
+    /// Uploads the archive of StageConfiguration.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct SaveConfiguration {
+        #[prost(message, optional, tag = "1")]
+        pub label: ::core::option::Option<super::BackupLabel>,
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Check {
+        #[prost(bool, tag = "1")]
+        pub reads_data: bool,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Prune {
+        #[prost(string, tag = "1")]
+        pub cluster: ::prost::alloc::string::String,
+        #[prost(message, optional, tag = "2")]
+        pub retention: ::core::option::Option<super::Retention>,
+        #[prost(string, repeated, tag = "3")]
+        pub forget: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+        #[prost(uint64, tag = "4")]
+        pub now_ms: u64,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Task {
+        #[prost(message, tag = "1")]
+        Open(Open),
+        #[prost(message, tag = "2")]
+        Upload(Upload),
+        #[prost(message, tag = "3")]
+        SaveConfiguration(SaveConfiguration),
+        #[prost(message, tag = "4")]
+        Check(Check),
+        #[prost(message, tag = "5")]
+        Prune(Prune),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueryRemoteRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(message, optional, tag = "2")]
+    pub remote: ::core::option::Option<RemoteAccess>,
+    /// Lists only the backups that have one of these.
+    #[prost(string, repeated, tag = "3")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Reads the record in this snapshot instead.
+    #[prost(string, optional, tag = "4")]
+    pub record: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QueryRemoteResponse {
+    #[prost(message, optional, tag = "1")]
+    pub list: ::core::option::Option<RemoteBackups>,
+    #[prost(string, tag = "2")]
+    pub record: ::prost::alloc::string::String,
+}
+/// A part of the archive. One without data completes it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StageConfigurationRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(string, tag = "2")]
+    pub remote: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub offset: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    pub data: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StageConfigurationResponse {}
 /// The definition of a pool.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoragePool {
@@ -6776,7 +7577,7 @@ pub struct GenerationRef {
 /// A call about snapshots or backup generations.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupCall {
-    #[prost(oneof = "backup_call::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "backup_call::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub call: ::core::option::Option<backup_call::Call>,
 }
 /// Nested message and enum types in `BackupCall`.
@@ -6865,6 +7666,28 @@ pub mod backup_call {
         #[prost(string, repeated, tag = "2")]
         pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     }
+    /// Runs restic.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Remote {
+        #[prost(message, optional, tag = "1")]
+        pub remote: ::core::option::Option<super::RemoteAccess>,
+        #[prost(message, optional, tag = "2")]
+        pub task: ::core::option::Option<super::RemoteTask>,
+    }
+    /// Waits until a guest's agent answers, and returns the path of its socket.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct AwaitAgent {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+        #[prost(uint64, tag = "2")]
+        pub timeout_ms: u64,
+    }
+    /// Deletes the logs of a drill's guest.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct DropLogs {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+    }
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Call {
         #[prost(message, tag = "1")]
@@ -6885,13 +7708,19 @@ pub mod backup_call {
         Prune(Prune),
         #[prost(message, tag = "9")]
         Verify(Verify),
+        #[prost(message, tag = "10")]
+        Remote(Remote),
+        #[prost(message, tag = "11")]
+        AwaitAgent(AwaitAgent),
+        #[prost(message, tag = "12")]
+        DropLogs(DropLogs),
     }
 }
 /// An image that a backup or a restore transfers. Since protocol 4, parent_mib is the disk's size in the parent generation if
 /// it has grown since, and 0 if it has no predecessor there.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupImage {
-    #[prost(oneof = "backup_image::Image", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "backup_image::Image", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub image: ::core::option::Option<backup_image::Image>,
 }
 /// Nested message and enum types in `BackupImage`.
@@ -6974,6 +7803,20 @@ pub mod backup_image {
         #[prost(uint64, tag = "6")]
         pub size_mib: u64,
     }
+    /// Reads a disk from a remote, and fails unless it has exactly these segments.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Remote {
+        #[prost(message, optional, tag = "1")]
+        pub remote: ::core::option::Option<super::RemoteAccess>,
+        #[prost(string, tag = "2")]
+        pub snapshot: ::prost::alloc::string::String,
+        #[prost(uint32, tag = "3")]
+        pub index: u32,
+        #[prost(uint64, tag = "4")]
+        pub size_mib: u64,
+        #[prost(message, optional, tag = "5")]
+        pub segments: ::core::option::Option<super::Segments>,
+    }
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Image {
         #[prost(message, tag = "1")]
@@ -6988,6 +7831,8 @@ pub mod backup_image {
         External(External),
         #[prost(message, tag = "6")]
         Dump(Dump),
+        #[prost(message, tag = "7")]
+        Remote(Remote),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9936,7 +10781,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -10126,6 +10971,24 @@ pub mod operation {
         InstanceApply(super::InstanceApply),
         #[prost(message, tag = "112")]
         NetworkApply(super::NetworkApply),
+        #[prost(message, tag = "113")]
+        RemoteAdd(super::RemoteAdd),
+        #[prost(message, tag = "114")]
+        RemoteModify(super::RemoteModify),
+        #[prost(message, tag = "115")]
+        RemoteRemove(super::RemoteRemove),
+        #[prost(message, tag = "116")]
+        RemoteCheck(super::RemoteCheck),
+        #[prost(message, tag = "117")]
+        RemotePrune(super::RemotePrune),
+        #[prost(message, tag = "118")]
+        RemoteSave(super::RemoteSave),
+        #[prost(message, tag = "119")]
+        BackupUpload(super::BackupUpload),
+        #[prost(message, tag = "120")]
+        BackupDrill(super::BackupDrill),
+        #[prost(message, tag = "121")]
+        InstanceRestore(super::InstanceRestore),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -10430,6 +11293,9 @@ pub struct ImportSource {
     /// Copies the dumps of a Ganeti export as disk images, without the import script of the OS definition.
     #[prost(bool, tag = "7")]
     pub raw: bool,
+    /// The remote from which the node reads. export is then an instance's name, or the ID of a backup.
+    #[prost(string, optional, tag = "8")]
+    pub remote: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// OP_INSTANCE_MULTI_ALLOC: its commit submits a job for each instance.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10460,6 +11326,9 @@ pub struct BackupExport {
     /// The schedule to which the generation belongs, and whose retention applies. Implies incremental.
     #[prost(string, optional, tag = "13")]
     pub schedule: ::core::option::Option<::prost::alloc::string::String>,
+    /// Also uploads the generation to this remote, in a child job. Implies incremental.
+    #[prost(string, optional, tag = "14")]
+    pub remote: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// OP_BACKUP_REMOVE.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11290,7 +12159,7 @@ pub struct ScheduleSettings {
     /// The node that stores the generations. A new schedule needs one.
     #[prost(string, optional, tag = "1")]
     pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// HH:MM or HH:MM:SS in UTC, by default 02:00.
+    /// HH:MM or HH:MM:SS, by default 02:00.
     #[prost(string, optional, tag = "2")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "3")]
@@ -11310,6 +12179,28 @@ pub struct ScheduleSettings {
     /// A backup is missed once it has been due for so long, by default 6 h.
     #[prost(uint64, optional, tag = "8")]
     pub window_ms: ::core::option::Option<u64>,
+    /// An IANA name, by default UTC.
+    #[prost(string, optional, tag = "9")]
+    pub time_zone: ::core::option::Option<::prost::alloc::string::String>,
+    /// The interval from `at` on, which must divide a day. By default a day.
+    #[prost(uint64, optional, tag = "10")]
+    pub every_ms: ::core::option::Option<u64>,
+    /// By default the backups of one day, but at most 48.
+    #[prost(uint32, optional, tag = "11")]
+    pub keep_last: ::core::option::Option<u32>,
+    /// The remote to which the generations are uploaded, or none.
+    #[prost(string, optional, tag = "12")]
+    pub remote: ::core::option::Option<::prost::alloc::string::String>,
+    /// The interval of restore drills, or 0 for none.
+    #[prost(uint64, optional, tag = "13")]
+    pub drill_every_ms: ::core::option::Option<u64>,
+    /// As in BackupDrill; none restores the default.
+    #[prost(string, optional, tag = "14")]
+    pub drill_node: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "15")]
+    pub drill_pool: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, optional, tag = "16")]
+    pub drill_timeout_ms: ::core::option::Option<u64>,
 }
 /// OP_BACKUP_SCHEDULE_ADD
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11535,6 +12426,35 @@ pub struct NetworkDescription {
     pub connections: ::core::option::Option<DeviceList>,
     #[prost(bool, optional, tag = "11")]
     pub spoof_filter: ::core::option::Option<bool>,
+}
+/// OP_BACKUP_DRILL
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupDrill {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub backup: ::core::option::Option<BackupChoice>,
+    /// The node that runs the guest; by default the one that reads the backup.
+    #[prost(string, optional, tag = "3")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// By default that of the template file.
+    #[prost(string, optional, tag = "4")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+    /// The time that the guest agent has to answer, by default 10 minutes.
+    #[prost(uint64, optional, tag = "5")]
+    pub timeout_ms: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "6")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_RESTORE: the instance must be down.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceRestore {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub backup: ::core::option::Option<BackupChoice>,
+    #[prost(message, optional, tag = "3")]
+    pub placement: ::core::option::Option<PlacementOptions>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -13882,6 +14802,56 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "ListBackups"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the backups on a remote, or reads the record of one. Since protocol 4.
+        pub async fn query_remote(
+            &mut self,
+            request: impl tonic::IntoRequest<super::QueryRemoteRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::QueryRemoteResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/QueryRemote",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "QueryRemote"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Receives a configuration backup for a remote. Since protocol 4.
+        pub async fn stage_configuration(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StageConfigurationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StageConfigurationResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/StageConfiguration",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "StageConfiguration"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Reads the files of a Ganeti on this host.
         pub async fn read_ganeti(
             &mut self,
@@ -14038,6 +15008,22 @@ pub mod node_service_server {
             request: tonic::Request<super::ListBackupsRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListBackupsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Lists the backups on a remote, or reads the record of one. Since protocol 4.
+        fn query_remote(
+            &self,
+            request: tonic::Request<super::QueryRemoteRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::QueryRemoteResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Receives a configuration backup for a remote. Since protocol 4.
+        fn stage_configuration(
+            &self,
+            request: tonic::Request<super::StageConfigurationRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::StageConfigurationResponse>,
             tonic::Status,
         >> + std::marker::Send;
         /// Reads the files of a Ganeti on this host.
@@ -14750,6 +15736,97 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListBackupsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/QueryRemote" => {
+                    #[allow(non_camel_case_types)]
+                    struct QueryRemoteSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::QueryRemoteRequest>
+                    for QueryRemoteSvc<T> {
+                        type Response = super::QueryRemoteResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::QueryRemoteRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::query_remote(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = QueryRemoteSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeService/StageConfiguration" => {
+                    #[allow(non_camel_case_types)]
+                    struct StageConfigurationSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::StageConfigurationRequest>
+                    for StageConfigurationSvc<T> {
+                        type Response = super::StageConfigurationResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StageConfigurationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::stage_configuration(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StageConfigurationSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -15883,6 +16960,12 @@ pub struct InstanceInfo {
     /// Plain text, whose only control characters are tabs and line feeds.
     #[prost(string, tag = "75")]
     pub notes: ::prost::alloc::string::String,
+    /// The time of its newest generation that was uploaded to a remote.
+    #[prost(uint64, optional, tag = "77")]
+    pub uploaded_ms: ::core::option::Option<u64>,
+    /// The time of its last restore drill that passed.
+    #[prost(uint64, optional, tag = "78")]
+    pub proven_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloudInitInfo {
@@ -24111,7 +25194,7 @@ pub struct ListSchedulesResponse {
 pub struct ScheduleInfo {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// All fields are set.
+    /// All fields are set, but for those of a remote and drills that it does not have.
     #[prost(message, optional, tag = "2")]
     pub settings: ::core::option::Option<ScheduleSettings>,
     /// The next occurrence of its time, in milliseconds since 1970.

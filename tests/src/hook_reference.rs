@@ -174,6 +174,7 @@ fn point_section(point: &PointHooks) -> String {
                 | PointKind::Sync
                 | PointKind::Place
                 | PointKind::Roll
+                | PointKind::Drill
                 | PointKind::Console,
                 _,
             ) => presence.words(name),

@@ -3,6 +3,7 @@
 mod backups;
 mod guests;
 mod load;
+pub(crate) mod offsite;
 mod problems;
 mod recovery;
 mod tasks;
@@ -105,6 +106,7 @@ pub(crate) async fn page(master: &Master) -> Result<String, Refusal> {
     load::add(&mut page, &nodes);
     recovery::add(&mut page, &cluster, &nodes, &instances);
     backups::add(&mut page, master).await?;
+    offsite::add(&mut page, master).await?;
     let counted = ask_master(master, counted).await?;
     tasks::add(&mut page, &cluster.master, &counted.tasks, &nodes);
     histograms(&mut page, &counted);

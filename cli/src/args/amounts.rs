@@ -60,6 +60,10 @@ pub(super) fn duration_or_none(text: &str) -> Result<Duration, String> {
     if is_none(text) { Ok(Duration::ZERO) } else { duration(text).map_err(|why| format!("{why} (or none)")) }
 }
 
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
 fn in_range(text: &str, least: u32, most: u32) -> Result<u32, String> {
     whole(text)
         .filter(|number| (least..=most).contains(number))

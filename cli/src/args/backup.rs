@@ -1,14 +1,20 @@
 //! Arguments of `gnt-backup`.
 
-use clap::Subcommand;
-use muster_core::names::{InstanceName, NodeName, OsName, ScheduleName};
+use clap::{Args, Subcommand};
+use muster_core::{
+    names::{InstanceName, NodeName, OsName, RemoteName, ScheduleName},
+    ops::BackupChoice,
+    storage::PoolName,
+};
 
 use super::{
     amounts,
-    common::{OperationFlags, ShutdownTimeout},
+    common::{ListFlags, OperationFlags, ShutdownTimeout},
     ganeti::{self, NoPrompt},
     hardware::NewInstance,
     list::BackupQuery,
+    placement::OverrideFlags,
+    remote::{self, RemoteVerb},
     schedule::{self, ScheduleVerb},
     values,
 };
@@ -20,9 +26,14 @@ pub(crate) enum BackupVerb {
     Operation(BackupOperation),
     #[command(flatten)]
     Query(BackupQuery),
-    /// Back up instances every day
+    /// Back up instances regularly
     #[command(subcommand)]
     Schedule(ScheduleVerb),
+    /// Keep backups outside the cluster
+    #[command(subcommand)]
+    Remote(RemoteVerb),
+    /// List uploads, restore drills and the upkeep of remotes, each with its state
+    Status(ListFlags),
 }
 
 /// Verbs of `gnt-backup` that submit operations.
@@ -51,6 +62,9 @@ pub(crate) enum BackupOperation {
         /// Make this schedule's incremental backup now, and apply its retention
         #[arg(long, value_parser = schedule::name, conflicts_with = "keep")]
         schedule: Option<ScheduleName>,
+        /// Make an incremental generation, and upload it to this remote
+        #[arg(long, value_parser = remote::name, conflicts_with = "schedule")]
+        remote: Option<RemoteName>,
         #[command(flatten)]
         timeout: ShutdownTimeout,
         /// Has no effect: the transfer needs no extra time to start
@@ -73,9 +87,12 @@ pub(crate) enum BackupOperation {
         /// OS definition [default: as exported]
         #[arg(short = 'o', long = "os-type", value_name = "OS[+VARIANT]", value_parser = values::os)]
         os: Option<OsName>,
-        /// The node that stores the export
-        #[arg(long, value_name = "NODE", value_parser = values::node)]
-        src_node: NodeName,
+        /// The node that stores the export, or reads the remote
+        #[arg(long, value_name = "NODE", value_parser = values::node, required_unless_present = "remote")]
+        src_node: Option<NodeName>,
+        /// Restore from this remote
+        #[arg(long, value_parser = remote::name, conflicts_with = "raw")]
+        remote: Option<RemoteName>,
         /// The export: the name of the exported instance, the export's UUID, or the path of a directory on that node
         /// [default: the new instance's name]
         #[arg(long, value_name = "EXPORT", value_parser = values::export)]
@@ -89,6 +106,55 @@ pub(crate) enum BackupOperation {
         /// Do not restore the exported tags
         #[arg(long, conflicts_with = "tags")]
         no_tags: bool,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Replace the disks of a stopped instance with those of a backup
+    ///
+    /// The instance keeps its UUID, NICs and addresses. Its old disks are deleted once the new ones are complete and verified.
+    Restore {
+        /// The instance
+        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+        name: InstanceName,
+        #[command(flatten)]
+        backup: ChoiceFlags,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        force: bool,
+        #[command(flatten)]
+        placement: OverrideFlags,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Upload an existing generation to a remote
+    #[command(mut_arg("remote", |flag| flag.required(true).help("The remote")))]
+    Upload {
+        /// The instance
+        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+        name: InstanceName,
+        #[command(flatten)]
+        backup: ChoiceFlags,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Prove that a backup boots, in a temporary instance without a network
+    Drill {
+        /// The instance
+        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+        name: InstanceName,
+        #[command(flatten)]
+        backup: ChoiceFlags,
+        /// The node that runs the guest [default: the one that reads the backup]
+        #[arg(short, long, value_name = "NODE", value_parser = values::node)]
+        node: Option<NodeName>,
+        /// The pool for its disks [default: that of the template file]
+        #[arg(long, value_parser = values::pool)]
+        pool: Option<PoolName>,
+        /// The time that its guest agent has to answer [default: 10m]
+        #[arg(long, value_name = "DURATION", value_parser = |text: &str| amounts::duration(text).map(amounts::millis))]
+        timeout: Option<u64>,
+        #[command(flatten)]
+        placement: OverrideFlags,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -130,4 +196,26 @@ pub(crate) enum BackupOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
+}
+
+#[derive(Debug, Clone, Args)]
+pub(crate) struct ChoiceFlags {
+    /// Read the backup from this remote
+    #[arg(long, value_parser = remote::name)]
+    remote: Option<RemoteName>,
+    /// The node that stores the backup, or reads the remote
+    #[arg(long, value_name = "NODE", value_parser = values::node)]
+    src_node: Option<NodeName>,
+    /// The generation [default: the newest]
+    #[arg(long, value_name = "N", value_parser = amounts::count)]
+    generation: Option<u32>,
+    /// The backup with this UUID or ID
+    #[arg(long, conflicts_with = "generation")]
+    id: Option<uuid::Uuid>,
+}
+
+impl From<ChoiceFlags> for BackupChoice {
+    fn from(ChoiceFlags { remote, src_node, generation, id }: ChoiceFlags) -> Self {
+        BackupChoice { remote, node: src_node, generation, id, source: None }
+    }
 }

@@ -23,7 +23,7 @@ pub(super) const SYNONYMS: &[(&[&str], &[&str])] = &[
     (&["delete", "rm"], &["remove"]),
     (&["remove", "rm"], &["delete"]),
     (&["restart"], &["reboot"]),
-    (&["restore"], &["rollback", "import"]),
+    (&["restore"], &["rollback"]),
     (&["ls"], &["list"]),
     (&["show", "status"], &["info"]),
     (&["image", "images"], &["os"]),
@@ -151,7 +151,7 @@ pub(super) const HINTS: &[Hint] = &[
     (
         &["instance restore"],
         &[],
-        "`gnt-backup import -t file --src-node node2 web1` restores a backup, and \
+        "`gnt-backup restore web1` restores a backup, and \
          `gnt-instance snapshot rollback web1` a snapshot",
     ),
     (&["instance import"], &[], "`gnt-backup import -t file -n node1 --src-node node2 web1`"),

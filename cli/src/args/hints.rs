@@ -236,7 +236,6 @@ mod tests {
             ("gnt instance create web1", "gnt instance add"),
             ("gnt-instance delete web1", "gnt-instance remove"),
             ("gnt --master a:1 instance restart web1", "gnt instance reboot"),
-            ("gnt backup restore web1", "gnt backup import"),
             ("gnt-backup create web1", "gnt-backup export"),
             ("gnt-instance snapshot restore web1", "gnt-instance snapshot rollback"),
             ("gnt-filter remove 1", "gnt-filter delete"),

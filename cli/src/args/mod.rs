@@ -41,6 +41,7 @@ mod program;
 pub(crate) mod project;
 pub(crate) mod reconcile;
 mod redact;
+pub(crate) mod remote;
 pub(crate) mod schedule;
 mod selection;
 mod since;

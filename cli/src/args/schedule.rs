@@ -4,26 +4,27 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use muster_core::{
-    model::backup::TimeOfDay,
-    names::{InstanceName, NodeName, ScheduleName},
-    ops::ScheduleSettings,
+    model::backup::{TimeOfDay, TimeZone},
+    names::{InstanceName, NodeName, RemoteName, ScheduleName},
+    ops::{Change, ScheduleSettings},
+    storage::PoolName,
     tags::Tag,
 };
 
 use super::{
     amounts,
     common::{ListFlags, OperationFlags},
-    values,
+    remote, values,
 };
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScheduleVerb {
-    /// Define a daily incremental backup
+    /// Define a regular incremental backup
     #[command(after_help = "Example: gnt-backup schedule add -n node3 --tags prod --at 02:30 nightly")]
     #[command(mut_arg("node", |node| node.required(true)))]
-    Add(ScheduleFlags),
+    Add(Box<ScheduleFlags>),
     /// Change a schedule; a list replaces the old one, and '' empties it
-    Modify(ScheduleFlags),
+    Modify(Box<ScheduleFlags>),
     /// Remove a schedule, and keep its generations
     Remove {
         /// The schedule
@@ -52,9 +53,18 @@ pub(crate) struct ScheduleFlags {
     /// Also back up the instances that have any of these tags
     #[arg(long, value_delimiter = ',', value_parser = unless_empty(values::tag))]
     tags: Vec<Option<Tag>>,
-    /// The time of day, in UTC [default: 02:00]
+    /// The time of day [default: 02:00]
     #[arg(long, value_name = "HH:MM", value_parser = |text: &str| TimeOfDay::parse(text).ok_or(TimeOfDay::EXPECTED))]
     at: Option<TimeOfDay>,
+    /// The time zone of --at and of the retention, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "ZONE", value_parser = |text: &str| TimeZone::parse(text).ok_or(TimeZone::EXPECTED))]
+    time_zone: Option<TimeZone>,
+    /// Repeat at this interval from --at on; it must divide a day [default: 24h]
+    #[arg(long, value_name = "DURATION", value_parser = amounts::duration)]
+    every: Option<Duration>,
+    /// Keep the last N generations [default: those of one day, at most 48]
+    #[arg(long, value_name = "N", value_parser = amounts::count)]
+    keep_last: Option<u32>,
     /// Keep the last generation of so many days [default: 7]
     #[arg(long, value_name = "N", value_parser = amounts::count)]
     keep_daily: Option<u32>,
@@ -67,6 +77,21 @@ pub(crate) struct ScheduleFlags {
     /// Report a backup as missed if it is not complete after this time [default: 6h]
     #[arg(long, value_name = "DURATION", value_parser = amounts::duration)]
     window: Option<Duration>,
+    /// Upload each generation to this remote, or none
+    #[arg(long, value_parser = values::or_none(remote::name))]
+    remote: Option<Change<RemoteName>>,
+    /// Run a restore drill of each instance this often, or none
+    #[arg(long, value_name = "DURATION", value_parser = amounts::duration_or_none)]
+    drill_every: Option<Duration>,
+    /// The node that runs the drills, or none for the one that reads the backup
+    #[arg(long, value_name = "NODE", value_parser = values::or_none(values::node))]
+    drill_node: Option<Change<NodeName>>,
+    /// The pool for their disks, or none for that of the template file
+    #[arg(long, value_name = "POOL", value_parser = values::or_none(values::pool))]
+    drill_pool: Option<Change<PoolName>>,
+    /// The time that a drill's guest agent has to answer [default: 10m]
+    #[arg(long, value_name = "DURATION", value_parser = amounts::duration)]
+    drill_timeout: Option<Duration>,
     #[command(flatten)]
     pub(crate) operation: OperationFlags,
 }
@@ -84,7 +109,15 @@ impl ScheduleFlags {
             keep_daily: self.keep_daily,
             keep_weekly: self.keep_weekly,
             parallel: self.parallel,
-            window_ms: self.window.map(|window| u64::try_from(window.as_millis()).unwrap_or(u64::MAX)),
+            window_ms: self.window.map(amounts::millis),
+            time_zone: self.time_zone.clone(),
+            every_ms: self.every.map(amounts::millis),
+            keep_last: self.keep_last,
+            remote: self.remote.clone(),
+            drill_every_ms: self.drill_every.map(amounts::millis),
+            drill_node: self.drill_node.clone(),
+            drill_pool: self.drill_pool.clone(),
+            drill_timeout_ms: self.drill_timeout.map(amounts::millis),
         }
     }
 }

@@ -5,15 +5,18 @@ use std::collections::BTreeSet;
 use muster_client::{Master, answer};
 use muster_core::{
     names::{InstanceName, NodeName},
-    ops::{BackupExport, BackupRemove, BackupVerify, ImportSource, Omitted},
+    ops::{
+        BackupChoice, BackupDrill, BackupExport, BackupRemove, BackupUpload, BackupVerify, ImportSource,
+        InstanceRestore, Omitted,
+    },
     shared_map::SharedMap,
 };
 use muster_proto::v1::{ExportInfo, ListExportsRequest};
 
 use super::{
     hardware,
-    operation::{self, OperationBatch},
-    schedule, show, texts, warn_if_given,
+    operation::{self, OperationBatch, Subject},
+    remote, schedule, show, texts, warn_if_given,
 };
 use crate::{
     args::{BackupOperation, BackupVerb, ConnectionFlags, OperationFlags},
@@ -21,7 +24,13 @@ use crate::{
     output::note,
 };
 
-pub(super) async fn run(connection: &ConnectionFlags, verb: BackupVerb) -> Result<(), Failure> {
+pub(super) async fn run(connection: &ConnectionFlags, mut verb: BackupVerb) -> Result<(), Failure> {
+    if let BackupVerb::Operation(BackupOperation::Import {
+        src_node: node @ None, remote: Some(name), ..
+    }) = &mut verb
+    {
+        *node = Some(remote::node_of(connection, name).await?);
+    }
     match verb {
         BackupVerb::Query(query) => show::exports(connection, query).await,
         BackupVerb::Operation(BackupOperation::Remove {
@@ -41,6 +50,8 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: BackupVerb) -> Resul
             operation::carry_out(connection, removal(operations, force, operation)).await
         }
         BackupVerb::Schedule(verb) => schedule::run(connection, verb).await,
+        BackupVerb::Remote(verb) => remote::run(connection, verb).await,
+        BackupVerb::Status(flags) => remote::status(connection, &flags).await,
         BackupVerb::Operation(BackupOperation::Verify { name, node, generation, operation }) => {
             let nodes = match node {
                 Some(node) => vec![node],
@@ -53,6 +64,13 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: BackupVerb) -> Resul
                 .await?;
             if !is_quiet {
                 note(&format!("{name} on {}: all checksums match", texts(nodes).join(", ")));
+            }
+            Ok(())
+        }
+        BackupVerb::Operation(ref drill @ BackupOperation::Drill { ref name, operation: ref flags, .. }) => {
+            operation::carry_out(connection, operation(drill.clone())?).await?;
+            if !flags.submit && !flags.dry_run {
+                note(&format!("{name}: the drill has passed"));
             }
             Ok(())
         }
@@ -112,7 +130,8 @@ fn node_of(exports: &[ExportInfo], instance: &InstanceName) -> Result<NodeName, 
 /// The operations that a verb asks for; `None` for one that shows something.
 pub(super) fn asked(verb: BackupVerb) -> Result<Option<OperationBatch>, Failure> {
     match verb {
-        BackupVerb::Query(_) => Ok(None),
+        BackupVerb::Query(_) | BackupVerb::Status(_) => Ok(None),
+        BackupVerb::Remote(verb) => remote::asked(verb, None),
         BackupVerb::Schedule(verb) => Ok(schedule::asked(verb)),
         BackupVerb::Operation(verb) => operation(verb).map(Some),
     }
@@ -130,6 +149,12 @@ fn removal(operations: Vec<BackupRemove>, force: bool, flags: OperationFlags) ->
     };
     let question = format!("This deletes {}.", Vec::from_iter(operations.iter().map(words)).join(", "));
     OperationBatch::all(operations, flags).on_terminal_after(question, force)
+}
+
+fn restore(op: InstanceRestore, force: bool, flags: OperationFlags) -> OperationBatch {
+    let name = op.instance.clone();
+    let question = format!("This replaces the disks of instance {name} with a backup; later data is lost.");
+    OperationBatch::one(op, flags).after(question, force).about(Subject::Instance(name))
 }
 
 fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
@@ -151,27 +176,55 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
             incremental,
             keep,
             schedule,
+            remote,
             timeout,
             long_sleep,
             prompt: _,
             operation,
         } => {
             warn_if_given(long_sleep, "--long-sleep", "the transfer needs no extra time to start");
-            let shutdown_timeout_s = timeout.seconds;
             let export = BackupExport {
                 no_shutdown: noshutdown,
-                shutdown_timeout_s,
+                shutdown_timeout_s: timeout.seconds,
                 incremental,
                 keep,
                 schedule,
+                remote,
                 ..BackupExport::new(name, node)
             };
             OperationBatch::one(export, operation)
         }
-        BackupOperation::Import { new, os, src_node, src_dir, generation, raw, no_tags, operation } => {
+        BackupOperation::Restore { name, backup, force, placement, operation } => restore(
+            InstanceRestore { instance: name, backup: backup.into(), placement: placement.into() },
+            force,
+            operation,
+        ),
+        BackupOperation::Upload { name, backup, operation } => {
+            let BackupChoice { remote, node, generation, id, .. } = backup.into();
+            let remote = remote.expect("the flag is required");
+            OperationBatch::one(BackupUpload { instance: name, remote, node, generation, id }, operation)
+        }
+        BackupOperation::Drill { name, backup, node, pool, timeout, placement, operation } => {
+            let (backup, placement) = (backup.into(), placement.into());
+            let drill = BackupDrill { instance: name, backup, node, pool, timeout_ms: timeout, placement };
+            OperationBatch::one(drill, operation)
+        }
+        BackupOperation::Import {
+            new,
+            os,
+            src_node,
+            remote,
+            src_dir,
+            generation,
+            raw,
+            no_tags,
+            operation,
+        } => {
+            let src_node = src_node.ok_or_else(|| Failure::Usage("specify --src-node".to_owned()))?;
             let export = src_dir.unwrap_or_else(|| new.name.to_string());
             let omitted = Omitted { tags: no_tags, ..Omitted::default() };
-            let source = ImportSource { omitted, generation, raw, ..ImportSource::new(src_node, export) };
+            let source =
+                ImportSource { omitted, generation, raw, remote, ..ImportSource::new(src_node, export) };
             OperationBatch::one(hardware::import(*new, os, source)?, operation)
         }
     })

@@ -43,6 +43,8 @@ mod placement;
 mod project;
 mod reconcile;
 mod rehearse;
+mod remote;
+mod remote_secrets;
 mod schedule;
 mod show;
 mod snapshot;

@@ -39,6 +39,7 @@ pub(crate) mod pools;
 pub(crate) mod progress;
 pub(crate) mod projects;
 pub(crate) mod rehearse;
+pub(crate) mod remotes;
 pub(crate) mod schedules;
 pub(crate) mod scripts;
 pub(crate) mod snapshots;

@@ -26,6 +26,18 @@ pub(crate) const FIELDS: &[Field<ScheduleInfo>] = &[
     field("parallel", "Parallel", |it: &ScheduleInfo| Value::number(settings(it).parallel())),
     field("window", "Window", |it: &ScheduleInfo| Value::Span(settings(it).window_ms())),
     field("next", "Next", |it: &ScheduleInfo| Value::Time(it.next_ms)),
+    field("time_zone", "Time_zone", |it: &ScheduleInfo| Value::text(settings(it).time_zone())),
+    field("remote", "Remote", |it: &ScheduleInfo| Value::text(settings(it).remote())),
+    field("drill_node", "Drill_node", |it: &ScheduleInfo| Value::text(settings(it).drill_node())),
+    field("drill_pool", "Drill_pool", |it: &ScheduleInfo| Value::text(settings(it).drill_pool())),
+    field("every", "Every", |it: &ScheduleInfo| Value::optional(settings(it).every_ms, Value::Span)),
+    field("drill_every", "Drill_every", |it: &ScheduleInfo| {
+        Value::optional(settings(it).drill_every_ms, Value::Span)
+    }),
+    field("drill_timeout", "Drill_timeout", |it: &ScheduleInfo| {
+        Value::optional(settings(it).drill_timeout_ms, Value::Span)
+    }),
+    field("keep_last", "Last", |it: &ScheduleInfo| Value::number(settings(it).keep_last())),
 ];
 
 /// A backup, with the name of its schedule.

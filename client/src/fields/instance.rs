@@ -69,6 +69,16 @@ fn identity() -> Vec<Field> {
             json!(it.disk_template)
         }),
         Field::new("tags", "Tags", Kind::Other, "Tags of the instance", |it| json!(it.tags)),
+        Field::new("last_upload", "Last_upload", Kind::Time, "Time of its newest backup on a remote", |it| {
+            json!(it.uploaded_ms.map(seconds))
+        }),
+        Field::new(
+            "proven_restore",
+            "Proven_restore",
+            Kind::Time,
+            "Time of its last passed restore drill",
+            |it| json!(it.proven_ms.map(seconds)),
+        ),
         Field::new("ctime", "CTime", Kind::Time, "Time of creation", |it| json!(seconds(it.created_ms))),
         Field::new("mtime", "MTime", Kind::Time, "Time of the last change", |it| {
             json!(seconds(it.modified_ms.max(it.created_ms)))

@@ -5,8 +5,13 @@ use std::slice::from_ref;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Description, DumpName, GuestEffect};
-use crate::{names::GenerationName, node_access::FilePath, storage::VolumeRef};
+use super::{Description, DumpName, Feature, GuestEffect, RemoteTask};
+use crate::{
+    names::GenerationName,
+    node_access::FilePath,
+    offsite::{RemoteAccess, Segments, SnapshotId},
+    storage::VolumeRef,
+};
 
 /// A new volume, and the one in the same pool whose content it gets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +65,12 @@ pub enum BackupCall {
     Prune { directory: Uuid, names: Vec<GenerationName> },
     /// Reads generations, from the oldest, and compares them with their checksums.
     Verify { directory: Uuid, names: Vec<GenerationName> },
+    /// Runs restic.
+    Remote { remote: Box<RemoteAccess>, task: RemoteTask },
+    /// Waits until the agent of a drill's guest answers. The output has the path of its socket.
+    AwaitAgent { instance: Uuid, timeout_ms: u64 },
+    /// Deletes the logs of a drill's guest, which would displace those of real instances.
+    DropLogs { instance: Uuid },
 }
 
 fn numbers(names: &[GenerationName]) -> String {
@@ -92,6 +103,16 @@ impl BackupCall {
             BackupCall::Publish { directory, name, .. } => generations("publish", directory, from_ref(name)),
             BackupCall::Prune { directory, names } => generations("prune", directory, names).destructive(),
             BackupCall::Verify { directory, names } => generations("verify", directory, names).copying(true),
+            BackupCall::Remote { remote, task } => {
+                Description::new(task.text(&remote.name)).copying(true).needs(4, Feature::OFFSITE)
+            }
+            BackupCall::DropLogs { instance } => Description::new(format!("clear the logs of {instance}"))
+                .about(*instance)
+                .needs(4, Feature::OFFSITE),
+            BackupCall::AwaitAgent { instance, .. } => Description::new("reach the guest agent")
+                .about(*instance)
+                .copying(true)
+                .needs(4, Feature::OFFSITE),
         };
         description.using(self.copies().iter().flat_map(|it| [&it.from, &it.to]))
     }
@@ -151,6 +172,14 @@ pub enum BackupImage {
         index: usize,
         size_mib: u64,
     },
+    /// Reads a disk from a remote, and fails unless it has exactly these segments.
+    Remote {
+        remote: Box<RemoteAccess>,
+        snapshot: SnapshotId,
+        index: usize,
+        size_mib: u64,
+        segments: Segments,
+    },
     /// Reads a dump of a Ganeti export as a raw image, whose length must be from `exported_mib` to `size_mib`.
     Dump {
         path: FilePath,
@@ -174,7 +203,10 @@ impl BackupImage {
             BackupImage::Layer { parent_mib, .. }
             | BackupImage::Checksums { parent_mib, .. }
             | BackupImage::Changes { parent_mib, .. } => parent_mib.is_some(),
-            BackupImage::Baseline { .. } | BackupImage::External { .. } | BackupImage::Dump { .. } => false,
+            BackupImage::Baseline { .. }
+            | BackupImage::External { .. }
+            | BackupImage::Remote { .. }
+            | BackupImage::Dump { .. } => false,
         }
     }
 
@@ -188,6 +220,9 @@ impl BackupImage {
             }
             BackupImage::Checksums { .. } | BackupImage::Baseline { .. } => {
                 "copy the previous checksums".to_owned()
+            }
+            BackupImage::Remote { remote, index, .. } => {
+                format!("download disk {index} of remote {}", remote.name)
             }
             BackupImage::Changes { disk, .. } => format!("back up disk {}", disk.name),
         }

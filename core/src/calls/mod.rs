@@ -39,6 +39,7 @@ mod hotplug;
 mod migration;
 mod mirror;
 mod node;
+mod offsite;
 mod os;
 mod volume;
 
@@ -51,6 +52,7 @@ pub use hotplug::HotplugChange;
 pub use migration::{MigrationCall, MigrationLimits, MigrationOffer, Standby};
 pub use mirror::{Guard, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync};
 pub use node::NodeCall;
+pub use offsite::{OffsiteCall, RemoteTask};
 pub use os::{DumpName, Dumps, OsContext};
 pub use volume::{DiskMove, VolumeCall, disk_path_key};
 
@@ -111,11 +113,18 @@ pub enum MasterCall {
         to: Image,
     },
     /// Copies an uploaded image to a node from any node that has it, unless the node has an intact copy already.
-    ImageFetch { image: OsImage, node: NodeName },
+    ImageFetch {
+        image: OsImage,
+        node: NodeName,
+    },
     /// Deletes an uploaded image's file on all online nodes.
-    ImageDelete { image: OsImage },
+    ImageDelete {
+        image: OsImage,
+    },
     /// Makes the keys of a new cluster: its CA, and the master key.
-    CaCreate { cluster: Uuid },
+    CaCreate {
+        cluster: Uuid,
+    },
     /// Removes the keys of a cluster that did not come to be, or is destroyed.
     CaRemove,
     /// Makes a new CA and a new master key, and has all nodes that answer believe in both CAs. Where that was begun before, goes on.
@@ -144,7 +153,9 @@ pub enum MasterCall {
         addresses: Vec<std::net::IpAddr>,
     },
     /// Takes a signature back: the node is pending again, without a certificate.
-    PendingWithdraw { node: NodeName },
+    PendingWithdraw {
+        node: NodeName,
+    },
     /// Waits (30 s) until the node serves with its new certificate.
     PendingDeliver {
         node: NodeName,
@@ -154,7 +165,9 @@ pub enum MasterCall {
         hypervisor: HypervisorNeeds,
     },
     /// Makes a node's new key, signs it, installs it.
-    CertificateRenew { node: NodeName },
+    CertificateRenew {
+        node: NodeName,
+    },
     /// Signs a client's request.
     ClientSign {
         uuid: Uuid,
@@ -172,19 +185,36 @@ pub enum MasterCall {
         command: String,
     },
     /// Gives this host the master address, and takes away the one before.
-    TakeAddress { address: Option<MasterAddress> },
+    TakeAddress {
+        address: Option<MasterAddress>,
+    },
     /// Asks a removed node to forget the cluster.
-    NodeLeave { node: NodeName, address: std::net::SocketAddr, uuid: Uuid, fingerprints: Vec<Fingerprint> },
+    NodeLeave {
+        node: NodeName,
+        address: std::net::SocketAddr,
+        uuid: Uuid,
+        fingerprints: Vec<Fingerprint>,
+    },
     /// Makes another node's master daemon the master. The present one ends with it; the new one is asked the same again, and
     /// answers that it is done.
-    HandOver { to: NodeName },
+    HandOver {
+        to: NodeName,
+    },
     /// The master daemon of a node gets a copy of the configuration, and votes. Where it does already, other members reach it at
     /// this address from now on.
-    CandidateAdd { node: NodeName, uuid: Uuid, address: std::net::IpAddr },
+    CandidateAdd {
+        node: NodeName,
+        uuid: Uuid,
+        address: std::net::IpAddr,
+    },
     /// The others go on without a node's master daemon, which is not asked.
-    CandidateRemove { node: NodeName, uuid: Uuid },
+    CandidateRemove {
+        node: NodeName,
+        uuid: Uuid,
+    },
     /// Observes or services a host.
     Host(HostCall),
+    Offsite(OffsiteCall),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -281,6 +311,10 @@ impl Call {
             Call::Node(_, call) => call.fill(outputs),
             Call::Master(MasterCall::Host(HostCall::RunScripts { boot_id, .. })) => {
                 *boot_id = outputs.iter().find_map(|output| output.boot_id.clone());
+            }
+            Call::Master(MasterCall::Offsite(OffsiteCall::RunDrillScripts { env, .. })) => {
+                let socket = outputs.last().and_then(|output| output.path.clone());
+                *env = env.clone().set("DRILL_AGENT_SOCKET", socket.unwrap_or_default());
             }
             Call::Master(_) => {}
         }
@@ -388,6 +422,7 @@ impl Call {
                 | MasterCall::NodeLeave { node, .. }
                 | MasterCall::HandOver { to: node }
                 | MasterCall::CandidateAdd { node, .. } => Some(node),
+                MasterCall::Offsite(call) => Some(call.node()),
                 // The node is off, or will be: nothing is asked of it.
                 MasterCall::Fence { .. }
                 | MasterCall::Host(_)
@@ -437,6 +472,7 @@ impl MasterCall {
             }
             MasterCall::CertificateRenew { node } => format!("renew certificate of {node}"),
             MasterCall::Host(call) => call.text(),
+            MasterCall::Offsite(call) => call.text(),
             MasterCall::Fence { node, .. } => format!("fence {node}"),
             MasterCall::ClientSign { .. } => "sign client certificate".to_owned(),
             MasterCall::TakeAddress { address: Some(address) } => {

@@ -1,4 +1,4 @@
-//! The record of hook directories that a job runs outside its phases: `instance-place.d` and `node-roll.d`.
+//! The record of hook directories that a job runs outside its phases, such as `instance-place.d`.
 
 use serde::{Deserialize, Serialize};
 

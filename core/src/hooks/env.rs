@@ -24,6 +24,9 @@ pub const PLACE_DIRECTORY: &str = "instance-place.d";
 /// The prefix of the scripts that `gnt-cluster roll` runs as a step. Nodes run them like pre scripts, from [`ROLL_DIRECTORY`].
 pub const ROLL_PREFIX: &str = "node-roll";
 pub const ROLL_DIRECTORY: &str = "node-roll.d";
+/// The same for the scripts that test the guest of a restore drill.
+pub const DRILL_PREFIX: &str = "backup-drill";
+pub const DRILL_DIRECTORY: &str = "backup-drill.d";
 /// Longest environment string, name and value and the sign between, in bytes; the kernel's bound is 128 KiB.
 const STRING_BYTES_MAX: usize = 128 * 1024 - 1;
 
@@ -49,6 +52,7 @@ impl HookPhase {
         match self {
             HookPhase::Pre if prefix == PLACE_PREFIX => PLACE_DIRECTORY.to_owned(),
             HookPhase::Pre if prefix == ROLL_PREFIX => ROLL_DIRECTORY.to_owned(),
+            HookPhase::Pre if prefix == DRILL_PREFIX => DRILL_DIRECTORY.to_owned(),
             HookPhase::Pre => format!("{prefix}-pre.d"),
             HookPhase::Post => format!("{prefix}-post.d"),
             HookPhase::Failed => format!("{prefix}-failed.d"),
@@ -57,7 +61,7 @@ impl HookPhase {
 
     /// A directory's prefix and phase: `node-add-pre.d` is `node-add` before the operation.
     pub fn of_directory(directory: &str) -> Option<(&str, Self)> {
-        if [PLACE_DIRECTORY, ROLL_DIRECTORY].contains(&directory) {
+        if [PLACE_DIRECTORY, ROLL_DIRECTORY, DRILL_DIRECTORY].contains(&directory) {
             return Some((directory.strip_suffix(".d")?, HookPhase::Pre));
         }
         [HookPhase::Pre, HookPhase::Post, HookPhase::Failed].into_iter().find_map(|phase| {

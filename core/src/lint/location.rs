@@ -57,7 +57,7 @@ impl<'a> Location<'a> {
             RunFor::Operation(..) => false,
             RunFor::Point(point) => match point.kind {
                 PointKind::Global | PointKind::Event | PointKind::Place => true,
-                PointKind::Sync | PointKind::Roll | PointKind::Console => false,
+                PointKind::Sync | PointKind::Roll | PointKind::Drill | PointKind::Console => false,
             },
         }
     }
@@ -70,6 +70,7 @@ impl<'a> Location<'a> {
                 (PointKind::Global, HookPhase::Pre) => "which denies every operation",
                 (PointKind::Console, _) => "which denies every console, screen and log",
                 (PointKind::Roll, _) => "which stops gnt-cluster roll",
+                (PointKind::Drill, _) => "which fails the drill",
                 (PointKind::Place, _) => "which denies every operation that places an instance",
                 (PointKind::Sync, _) => "which rejects every later hook set",
                 (PointKind::Event, _) => {
@@ -89,6 +90,7 @@ impl<'a> Location<'a> {
             }
             RunFor::Point(PointHooks { kind: PointKind::Console, .. }) => "controls who may open consoles",
             RunFor::Point(PointHooks { kind: PointKind::Roll, .. }) => "controls what gnt-cluster roll runs",
+            RunFor::Point(PointHooks { kind: PointKind::Drill, .. }) => "controls what a restore drill runs",
             RunFor::Point(PointHooks { kind: PointKind::Place, .. }) => "controls where instances are placed",
             RunFor::Point(PointHooks { kind: PointKind::Sync, .. }) => "controls which hooks are used",
             RunFor::Operation(_, HookPhase::Post | HookPhase::Failed) | RunFor::Point(_) => {

@@ -11,6 +11,7 @@ use crate::{
     access::{Access, Project, Record, Rights},
     certificates::ClientRole,
     names::{InstanceName, ProjectName},
+    offsite::Offsite,
     refusal::Refusal,
     shared_map::SharedMap,
 };
@@ -68,6 +69,7 @@ impl Cluster {
             roll: None,
             pools: self.pools.clone(),
             backup_schedules: Default::default(),
+            offsite: Offsite { histories: self.offsite.histories.clone(), ..Offsite::default() },
             transition: None,
             unconfirmed: self.unconfirmed.clone(),
             access: Access::from(Vec::from_iter(projects.iter().map(|it| Record::Project((*it).clone())))),

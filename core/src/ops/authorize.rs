@@ -146,6 +146,9 @@ impl InstanceAdd {
             if let Some(path) = source.path() {
                 who.require(Need::Cluster(Operator), &format!("an import from the path {path}"))?;
             }
+            if source.remote.is_some() {
+                who.require(Need::Cluster(Operator), "an import from a remote")?;
+            }
             source.check(visible).map_err(Denial::Unknown)?;
         }
         let of_source = self.project_of_source(visible);

@@ -8,7 +8,7 @@ mod guest_setup;
 mod storage;
 mod teams;
 
-pub use self::backups::{schedule_name, with_backups, with_snapshot};
+pub use self::backups::{remote_add, remote_name, schedule_name, with_backups, with_remote, with_snapshot};
 pub use self::clones::clones;
 pub use self::creations::creations;
 pub use self::guest_setup::{SECRET, cloud_init, image, private_params, with_image};
@@ -317,6 +317,7 @@ pub fn new_cluster() -> Cluster {
         images: Default::default(),
         pools: Default::default(),
         backup_schedules: Default::default(),
+        offsite: Default::default(),
         transition: None,
         unconfirmed: Default::default(),
         access: Default::default(),

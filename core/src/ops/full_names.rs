@@ -7,7 +7,7 @@ use super::{ImportSource, InstanceAdd, InstanceModify, Op};
 use crate::{
     model::Cluster,
     names::{InstanceName, NodeName},
-    ops::SnapshotRollback,
+    ops::{BackupChoice, SnapshotRollback},
     shared_map::SharedMap,
     tags::TagObject,
 };
@@ -24,6 +24,8 @@ pub enum KnownName<'a> {
     Modified(&'a mut InstanceModify),
     /// The instance of a rollback, and the NICs of its snapshot.
     Rollback(&'a mut SnapshotRollback),
+    /// An instance, and one of its backups.
+    Backup(&'a mut InstanceName, &'a mut BackupChoice),
     Node(&'a mut NodeName),
     /// A node, or something else whose name stays as it is.
     MaybeNode(&'a mut String),
@@ -69,6 +71,11 @@ impl KnownName<'_> {
             KnownName::Rollback(op) => {
                 KnownName::Instance(&mut op.instance).write_out(cluster);
                 op.expect_nics(cluster);
+            }
+            KnownName::Backup(name, choice) => {
+                KnownName::Instance(name).write_out(cluster);
+                choice.node.iter_mut().for_each(|node| KnownName::Node(node).write_out(cluster));
+                choice.resolve(cluster, name);
             }
             KnownName::MaybeNode(text) => {
                 if let Some(node) =

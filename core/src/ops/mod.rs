@@ -76,6 +76,7 @@ mod prepare;
 mod project_rules;
 mod properties;
 mod protection;
+mod remote;
 mod schedule;
 mod snapshot;
 mod storage;
@@ -517,10 +518,20 @@ operations! {
     access::oidc_set::OidcSet,
     instance::apply::InstanceApply,
     network::apply::NetworkApply,
+    remote::add::RemoteAdd,
+    remote::modify::RemoteModify,
+    remote::remove::RemoteRemove,
+    remote::check::RemoteCheck,
+    remote::prune::RemotePrune,
+    remote::save::RemoteSave,
+    backup::upload::BackupUpload,
+    instance::drill::BackupDrill,
+    instance::restore::InstanceRestore,
 }
 
 pub use access::project_settings::ProjectSettings;
 pub use authorize::Authorized;
+pub use backup::choice::BackupChoice;
 pub use backup::export::ExportContext;
 pub use cluster::balance::BalanceStep;
 pub use cluster::defaults::DefaultsChange;
@@ -543,3 +554,7 @@ pub use node::evacuate::EvacuationScope;
 pub use node::fencing::{lost_host_steps, steps_for_guests};
 pub use os::disk_upload::DiskUpload;
 pub use prepare::{JobFacts, cluster_for};
+pub use remote::{
+    settings::RemoteSettings,
+    task::{TaskKey, TaskKind},
+};

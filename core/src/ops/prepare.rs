@@ -10,7 +10,7 @@ use crate::{
     hooks::{Env, HookPhase, HooksVersion},
     model::{Cluster, Instance},
     names::{InstanceName, NodeName},
-    ops::{BackupRemove, BackupVerify, SnapshotRemove},
+    ops::{BackupDrill, BackupRemove, BackupUpload, BackupVerify, SnapshotRemove},
 };
 
 /// The properties of a job that hook scripts see.
@@ -93,8 +93,11 @@ fn complete_plan(given: CheckInput<'_>, row: &Row, target: &str, plan: &mut Plan
     Ok(())
 }
 
+/// Returns the instance on which an operation acts. An upload and a drill only read its backups.
 pub(super) fn target_instance<'a>(cluster: &'a Cluster, row: &Row, target: &str) -> Option<&'a Instance> {
-    cluster.instances.get(&InstanceName::parse(target).ok().filter(|_| row.object == ObjectKind::Instance)?)
+    let acts = row.object == ObjectKind::Instance
+        && ![BackupUpload::ROW.op_id, BackupDrill::ROW.op_id].contains(&row.op_id);
+    cluster.instances.get(&InstanceName::parse(target).ok().filter(|_| acts)?)
 }
 
 /// Applies the rules that hold for every operation: an instance stays within the reach of its pools, and no node works on

@@ -23,6 +23,10 @@ pub struct Properties {
     pub changes_images: bool,
     /// It records an ISO image, which releases before 0.3.0 cannot read.
     pub adds_iso: bool,
+    /// It records a remote, a drill or a setting of a schedule, which they cannot read either.
+    pub extends_backups: bool,
+    /// The stored secrets that it gives to a remote, and which must outlive its wait in the queue.
+    pub remote_secrets: Option<uuid::Uuid>,
     /// The job whose failed undos it repeats.
     pub repairs: Option<u64>,
     /// Its target is a host that has asked to join.

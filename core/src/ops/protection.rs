@@ -1,13 +1,14 @@
 //! Delete protection: the backend parameter `protected`.
 
 use super::{
-    DisksRecreate, InstanceRebuild, InstanceReinstall, InstanceRemove, Operation, Plan, Refusal, Row,
-    SnapshotRollback,
+    DisksRecreate, InstanceRebuild, InstanceReinstall, InstanceRemove, InstanceRestore, Operation, Plan,
+    Refusal, Row, SnapshotRollback,
 };
 use crate::model::{Cluster, Instance};
 
 /// The operations that discard the contents of an instance's disks.
-const DESTRUCTIVE: [Row; 5] = [
+const DESTRUCTIVE: [Row; 6] = [
+    InstanceRestore::ROW,
     InstanceRemove::ROW,
     InstanceReinstall::ROW,
     InstanceRebuild::ROW,

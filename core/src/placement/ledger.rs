@@ -64,6 +64,8 @@ impl Ledger {
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
             | ConfigPart::BackupSchedules
+            | ConfigPart::Remotes
+            | ConfigPart::BackupHistory(_)
             | ConfigPart::Transition
             | ConfigPart::Unconfirmed
             | ConfigPart::Pools

@@ -4,7 +4,7 @@
 use super::{COMMON, Presence, Reference};
 use crate::{
     access::Caller,
-    hooks::{Env, HookPhase, HooksVersion, PLACE_DIRECTORY, ROLL_DIRECTORY},
+    hooks::{DRILL_DIRECTORY, Env, HookPhase, HooksVersion, PLACE_DIRECTORY, ROLL_DIRECTORY},
     ops::{
         ADDRESS_VARIABLES, AFTER_VARIABLES, CONSOLE_PREFIX, CONSOLE_VARIABLES, EVENT_POINTS, GLOBAL_PREFIX,
         PLACE_VARIABLES, SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, console_env, event_env,
@@ -24,6 +24,8 @@ pub enum PointKind {
     Place,
     /// A step of `gnt-cluster roll`.
     Roll,
+    /// A step of a restore drill.
+    Drill,
     /// Access to a console, screen or log.
     Console,
 }
@@ -109,6 +111,27 @@ fn roll() -> PointHooks {
     }
 }
 
+fn drill() -> PointHooks {
+    let common =
+        COMMON.into_iter().filter(|(name, ..)| ![crate::hooks::DELAY_VARIABLE, "DRY_RUN"].contains(name));
+    let when =
+        "on the node of a restore drill, once the guest agent has answered; the first error fails the drill";
+    let own = &[
+        ("INSTANCE_NAME", "the instance whose backup is tested"),
+        ("INSTANCE_TAGS", "its tags, separated by spaces"),
+        ("DRILL_GENERATION", "the number of the restored generation"),
+        ("DRILL_REMOTE", "the remote from which it was read; empty for a node"),
+        ("DRILL_AGENT_SOCKET", "the Unix socket of the temporary guest's agent"),
+    ];
+    PointHooks {
+        directory: DRILL_DIRECTORY.to_owned(),
+        phase: HookPhase::Pre,
+        kind: PointKind::Drill,
+        when: when.to_owned(),
+        variables: own.iter().map(always).chain(common).collect(),
+    }
+}
+
 fn console() -> PointHooks {
     let cluster = examples::cluster();
     let instance = cluster.instances.values().next().expect("the example has instances");
@@ -170,7 +193,7 @@ pub fn points(version: HooksVersion) -> Vec<PointHooks> {
         .into_iter()
         .chain(events)
         .chain(address)
-        .chain([sync, place(), roll(), console()])
+        .chain([sync, place(), roll(), drill(), console()])
         .collect()
 }
 

@@ -50,6 +50,11 @@ pub(crate) fn store_record(stored: &mut Option<Cluster>, cluster: Option<&Cluste
         ConfigPart::Network(key) => store_entry!(networks, key),
         ConfigPart::Pools => stored.pools = cluster.pools.clone(),
         ConfigPart::BackupSchedules => stored.backup_schedules = cluster.backup_schedules.clone(),
+        ConfigPart::Remotes => stored.offsite.remotes = cluster.offsite.remotes.clone(),
+        ConfigPart::BackupHistory(key) => match cluster.offsite.histories.get(key) {
+            Some(history) => stored.offsite.histories.insert(*key, history.clone()),
+            None => drop(stored.offsite.histories.remove(key)),
+        },
         ConfigPart::Unconfirmed => stored.unconfirmed = cluster.unconfirmed.clone(),
         ConfigPart::Transition => stored.transition = cluster.transition.clone(),
         ConfigPart::Roll => stored.roll = cluster.roll.clone(),

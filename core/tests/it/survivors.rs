@@ -11,8 +11,12 @@ use crate::drive::{CallFault, Drive, Faults, JOB, cases};
 fn no_operation_gives_up_a_copy_for_one_that_is_missing() {
     let (mut runs, mut stopped) = (0, 0);
     // These discard the data on request.
-    let keeps_data =
-        |op: &Op| !matches!(op, Op::InstanceRemove(_) | Op::SnapshotRollback(_) | Op::DisksRecreate(_));
+    let keeps_data = |op: &Op| {
+        !matches!(
+            op,
+            Op::InstanceRemove(_) | Op::SnapshotRollback(_) | Op::InstanceRestore(_) | Op::DisksRecreate(_)
+        )
+    };
     for case in cases().into_iter().filter(|case| keeps_data(&case.op)) {
         let mut instances = case.cluster.iter().flat_map(|it| it.instances.values());
         let Some(before) = instances.find(|it| it.name.as_str() == case.op.target()) else { continue };

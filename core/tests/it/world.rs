@@ -449,7 +449,7 @@ impl World {
             MasterCall::PendingDeliver { node, .. } => {
                 self.signed.get(node).ok_or("not signed")?;
             }
-            MasterCall::Host(_) => {}
+            MasterCall::Host(_) | MasterCall::Offsite(_) => {}
             MasterCall::Fence { node, .. } => assert!(self.offline.contains(node), "{node} is asked first"),
             MasterCall::CertificateRenew { node } => {
                 let fingerprint = format!("renewed {node}");

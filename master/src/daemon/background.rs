@@ -20,7 +20,7 @@ use crate::{
     driver::{Command, Request, SubmitRefusal},
     leader::{
         backups, comparison, events, hookset, host_facts, master::Master, mirrors, monitor, notifications,
-        pools, recovery, state::LeaderState, watcher,
+        offsite, pools, recovery, state::LeaderState, watcher,
     },
     pki::ca::may_have_data_certificate,
     store::{Batch, RecordWriter, encode, keys},
@@ -75,6 +75,7 @@ pub(crate) fn start(master: &Master) {
             handle.clone(),
         )),
         Task::optional("backup-records").run(backups::records::keep(handle.clone())),
+        Task::optional("offsite-backups").run(offsite::keep(term.clone())),
         Task::optional("event-hooks").run(events::keep(events.clone(), handle.clone())),
         Task::optional("problems").run(monitor::keep_problems(term.clone())),
         Task::optional("guest-events").run(monitor::keep_guests(term.clone())),

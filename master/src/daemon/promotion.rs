@@ -210,6 +210,8 @@ impl Promotion<'_> {
             watcher: Arc::new(Watcher::load(records)?),
             recovery: Arc::new(Recovery::load(records)?),
             backups: Arc::default(),
+            offsite: Default::default(),
+            store: self.config.store(),
             sessions: crate::leader::sessions::Sessions::load(records)?,
             problems: Arc::new(Problems::load(records)?),
             notifier: Arc::new(Notifier::load(records, self.config.store())?),

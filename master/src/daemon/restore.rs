@@ -164,6 +164,11 @@ fn summary(config: &Config, file: &Path, restored: &Restored, untold: Option<Fin
              \x20   muster-noded trust-master {key}"
         ));
     }
+    lines.extend(
+        cluster.offsite.remotes.keys().map(|name| {
+            format!("remote {name} is read-only until you run gnt-backup remote take-over {name}")
+        }),
+    );
     let is_other = |node: &&Node| node.master_candidate && node.name != config.name;
     let others: Vec<&str> = cluster.nodes.values().filter(is_other).map(|node| node.name.as_str()).collect();
     if !others.is_empty() {

@@ -7,7 +7,7 @@ use std::{
 };
 
 use muster_core::{
-    calls::{Call, CallAnswer, HostCall, MasterCall, NodeCall},
+    calls::{Call, CallAnswer, HostCall, MasterCall, NodeCall, OffsiteCall},
     engine::{AllocatorCall, CallId, CallStep, ENDING_MAX, Effect, HooksCall, Input, Job},
     hooks::{NodeAnswer, NodeReport},
     names::NodeName,
@@ -20,7 +20,9 @@ use tokio::{runtime::Handle, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::{admission, allocator, cluster_handle::ClusterHandle, events, master_calls, state::LeaderState};
+use super::{
+    admission, allocator, cluster_handle::ClusterHandle, events, master_calls, offsite, state::LeaderState,
+};
 use crate::{
     driver::{hook_progress::HookUpdate, view::Progress},
     nodes::{OnHookUpdate, OnProgress, RunHooks},
@@ -213,8 +215,14 @@ async fn job_is(handle: &ClusterHandle, job: u64, so: impl Fn(&Job) -> bool) {
     }
 }
 
-async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, call: Call) {
+async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, mut call: Call) {
     let handle = &term.handle;
+    if let Some((cluster, view)) = handle.view.cluster().zip(handle.view.job(id.job)) {
+        term.offsite.follow(&cluster, &view.job);
+    }
+    if let Err(why) = offsite::add_secrets(&term, &mut call) {
+        return handle.answer(Input::CallAnswered(id, CallAnswer::Failed(why))).await;
+    }
     let text = {
         let view = handle.view.job(id.job);
         let plan = view.as_ref().and_then(|view| view.job.prepared()).map(|prepared| &prepared.plan);
@@ -224,6 +232,9 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, c
         let (view, job, node) = (handle.view.clone(), id.job, call.node().cloned());
         let (started, estimator) = (Instant::now(), Mutex::new(Estimator::default()));
         let shows_text = call.explains_waits();
+        // The user of an export with an upload follows the parent.
+        let parent = call.remote_mut().and_then(|_| view.job(view.job(job)?.job.submission.parent?));
+        let parent = parent.filter(|it| it.job.awaits_children()).map(|it| it.job.id());
         Arc::new(move |progress| {
             let step = match shows_text {
                 true => {
@@ -233,10 +244,8 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, c
             };
             let percent = progress.percent;
             let copy = progress.copy.map(|copy| lock(&estimator).estimate(started.elapsed(), copy));
-            view.progress(
-                job,
-                Progress { step, node: node.clone(), percent, copy, reported: Instant::now() },
-            );
+            let shown = Progress { step, node: node.clone(), percent, copy, reported: Instant::now() };
+            parent.into_iter().chain([job]).for_each(|job| view.progress(job, shown.clone()));
         })
     };
     let answer: CallAnswer = match call {
@@ -323,6 +332,7 @@ async fn stop_call(handle: ClusterHandle, own_calls: Arc<OwnCalls>, id: CallId, 
                 if let MasterCall::CopyImage { from_node, to_node, .. } = own {
                     end_on(&handle, [from_node, to_node], id.job, &[]).await?;
                 } else if let MasterCall::ImageFetch { node, .. }
+                | MasterCall::Offsite(OffsiteCall::RunDrillScripts { node, .. })
                 | MasterCall::Host(HostCall::RunScripts { node, .. }) = own
                 {
                     end_on(&handle, [node], id.job, &[]).await?;

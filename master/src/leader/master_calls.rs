@@ -6,7 +6,7 @@ use std::{
 };
 
 use muster_core::{
-    calls::{CallAnswer, HostCall, MasterCall, Output},
+    calls::{CallAnswer, HostCall, MasterCall, OffsiteCall, Output},
     certificates::{ClientRole, Fingerprint},
     hooks::HooksVersion,
     hypervisor::HypervisorNeeds,
@@ -17,7 +17,7 @@ use muster_host::{error_chain, hex_bytes, wall_clock_ms};
 use muster_proto::{convert::host::node_facts, transport::Identity, v1};
 use uuid::Uuid;
 
-use super::{candidate_calls, images, recovery, roll, state::LeaderState};
+use super::{candidate_calls, images, offsite, recovery, roll, state::LeaderState};
 use crate::{
     nodes::{
         NodeClient, OnProgress,
@@ -76,6 +76,12 @@ pub(crate) async fn run(term: &LeaderState, job: u64, call: MasterCall, progress
             leave(&term.handle.nodes.provisional(node, address, uuid, &fingerprints)).await
         }
         MasterCall::Host(call) => host_call(term, job, call, progress).await,
+        MasterCall::Offsite(OffsiteCall::SendConfiguration { node, remote }) => {
+            offsite::send_configuration(term, &node, &remote).await
+        }
+        MasterCall::Offsite(OffsiteCall::RunDrillScripts { node, env }) => {
+            offsite::run_drill_scripts(&term.handle, job, node, env).await
+        }
         MasterCall::HandOver { to } => candidate_calls::hand_over(term, &to).await,
         MasterCall::CandidateAdd { node, uuid: _, address } => {
             candidate_calls::add(term, &node, address).await

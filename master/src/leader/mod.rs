@@ -44,6 +44,7 @@ pub(crate) mod master_calls;
 pub(crate) mod mirrors;
 pub(crate) mod monitor;
 pub mod notifications;
+pub(crate) mod offsite;
 pub(crate) mod pools;
 pub(crate) mod problems;
 pub(crate) mod reconcile;

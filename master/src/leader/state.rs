@@ -43,6 +43,8 @@ pub(crate) struct LeaderState {
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) recovery: Arc<Recovery>,
     pub(crate) backups: Arc<Scheduler>,
+    pub(crate) offsite: super::offsite::Attempts,
+    pub(crate) store: PathBuf,
     pub(crate) problems: Arc<Problems>,
     pub(crate) notifier: Arc<Notifier>,
     pub(crate) allocator_dir: PathBuf,

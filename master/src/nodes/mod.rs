@@ -44,6 +44,7 @@ mod recovery;
 mod registry;
 mod rehearse;
 mod relay;
+mod remotes;
 mod script;
 mod shared;
 pub(crate) mod stale_master;

@@ -36,7 +36,7 @@ impl NodeClient {
         let query = |link: Arc<Link>, context| async move {
             link.node().query_pool(v1::QueryPoolRequest { context, ..request }).await
         };
-        self.ask_storage(protocol2::POOLS, query).await
+        self.ask_within(QUERY_LIMIT, protocol2::POOLS, query).await
     }
 
     /// Lists the node's volume labels. A node before protocol 4 has none.
@@ -50,7 +50,7 @@ impl NodeClient {
         let list = |link: Arc<Link>, context| async move {
             link.node().list_labels(v1::ListLabelsRequest { context }).await
         };
-        self.ask_storage(protocol2::POOLS, list).await
+        self.ask_within(QUERY_LIMIT, protocol2::POOLS, list).await
     }
 
     /// Reads the manifest of an export in a directory.
@@ -64,7 +64,7 @@ impl NodeClient {
         let read = |link: Arc<Link>, context| async move {
             link.node().read_manifest(v1::ReadManifestRequest { context, ..request }).await
         };
-        self.ask_storage(protocol2::BACKUPS, read).await
+        self.ask_within(QUERY_LIMIT, protocol2::BACKUPS, read).await
     }
 
     /// Lists a page of the export directory. Returns `None` if the node's protocol lacks the call.
@@ -81,7 +81,7 @@ impl NodeClient {
         let list = |link: Arc<Link>, context| async move {
             link.node().list_backups(v1::ListBackupsRequest { context, ..request }).await
         };
-        self.ask_storage(protocol2::BACKUPS, list).await.map(Some)
+        self.ask_within(QUERY_LIMIT, protocol2::BACKUPS, list).await.map(Some)
     }
 
     /// Reads a part of Ganeti's files, as JSON.
@@ -95,11 +95,12 @@ impl NodeClient {
         let read = |link: Arc<Link>, context| async move {
             link.node().read_ganeti(v1::ReadGanetiRequest { context, part }).await
         };
-        Ok(self.ask_storage(protocol2::GANETI, read).await?.json)
+        Ok(self.ask_within(QUERY_LIMIT, protocol2::GANETI, read).await?.json)
     }
 
-    async fn ask_storage<T, F: Future<Output = Result<Response<T>, Status>>>(
+    pub(super) async fn ask_within<T, F: Future<Output = Result<Response<T>, Status>>>(
         &self,
+        limit: Duration,
         feature: &str,
         call: impl FnOnce(Arc<Link>, Option<v1::CallContext>) -> F,
     ) -> Result<T, CallError> {
@@ -113,8 +114,8 @@ impl NodeClient {
             };
             Ok(link.watched(shared, answer).await?.into_inner())
         };
-        timeout(QUERY_LIMIT, ask).await.unwrap_or_else(|_| {
-            Err(CallError::NotReached(format!("no response within {} s", QUERY_LIMIT.as_secs())))
+        timeout(limit, ask).await.unwrap_or_else(|_| {
+            Err(CallError::NotReached(format!("no response within {} s", limit.as_secs())))
         })
     }
 }

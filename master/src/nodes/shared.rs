@@ -152,6 +152,8 @@ impl Shared {
             | ConfigPart::Access(_)
             | ConfigPart::Pools
             | ConfigPart::BackupSchedules
+            | ConfigPart::Remotes
+            | ConfigPart::BackupHistory(_)
             | ConfigPart::Transition
             | ConfigPart::Unconfirmed
             | ConfigPart::Destroyed => false,

@@ -160,6 +160,8 @@ impl AcceptedCertificates {
                 | ConfigPart::Access(_)
                 | ConfigPart::Pools
                 | ConfigPart::BackupSchedules
+                | ConfigPart::Remotes
+                | ConfigPart::BackupHistory(_)
                 | ConfigPart::Transition
                 | ConfigPart::Unconfirmed
                 | ConfigPart::Destroyed => {}
@@ -189,6 +191,8 @@ impl AcceptedCertificates {
                     | ConfigPart::Access(_)
                     | ConfigPart::Pools
                     | ConfigPart::BackupSchedules
+                    | ConfigPart::Remotes
+                    | ConfigPart::BackupHistory(_)
                     | ConfigPart::Transition
                     | ConfigPart::Unconfirmed
                     | ConfigPart::Destroyed => {}

@@ -38,6 +38,7 @@ mod job_access;
 mod job_filters;
 mod login;
 mod notifications;
+mod offsite;
 mod operation;
 mod oses;
 mod ovf;
@@ -62,10 +63,10 @@ use muster_proto::v1::{
     hook_set_service_server::HookSetServiceServer, image_service_server::ImageServiceServer,
     job_filter_service_server::JobFilterServiceServer, job_service_server::JobServiceServer,
     login_service_server::LoginServiceServer, notification_service_server::NotificationServiceServer,
-    operation_service_server::OperationServiceServer, ovf_service_server::OvfServiceServer,
-    placement_service_server::PlacementServiceServer, query_service_server::QueryServiceServer,
-    schedule_service_server::ScheduleServiceServer, summary_service_server::SummaryServiceServer,
-    watcher_service_server::WatcherServiceServer,
+    offsite_service_server::OffsiteServiceServer, operation_service_server::OperationServiceServer,
+    ovf_service_server::OvfServiceServer, placement_service_server::PlacementServiceServer,
+    query_service_server::QueryServiceServer, schedule_service_server::ScheduleServiceServer,
+    summary_service_server::SummaryServiceServer, watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -92,6 +93,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(JobFilterServiceServer::new(job_filters::JobFilters(handle.clone())))
         .add_service(WatcherServiceServer::new(watcher))
         .add_service(ScheduleServiceServer::new(schedules::Schedules(term.clone())))
+        .add_service(OffsiteServiceServer::new(offsite::Offsite(term.clone())))
         .add_service(PlacementServiceServer::new(placement::Placement(term.clone())))
         .add_service(DesiredStateServiceServer::new(desired_state::DesiredState(term.clone())))
         .add_service(QueryServiceServer::new(queries))

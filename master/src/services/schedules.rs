@@ -31,7 +31,7 @@ impl ScheduleService for Schedules {
             v1::ScheduleInfo {
                 name: name.to_string(),
                 settings: Some(schedule_settings(&cluster, schedule)),
-                next_ms: schedule.at.next_ms(wall_clock_ms()),
+                next_ms: schedule.next_ms(wall_clock_ms()),
                 backups: backups.collect(),
             }
         });

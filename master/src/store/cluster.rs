@@ -14,6 +14,7 @@ use muster_core::{
     names::{ClusterName, NodeName},
     networks::Network,
     node_access::NodeAccess,
+    offsite::{BackupHistory, Offsite},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use uuid::Uuid;
@@ -125,6 +126,10 @@ fn change(cluster: &Cluster, touched: &ConfigPart, changes: &mut BTreeMap<String
         ConfigPart::BackupSchedules => {
             drop(changes.insert(keys::BACKUP_SCHEDULES.to_owned(), encode_schedules(cluster)))
         }
+        ConfigPart::Remotes => drop(changes.insert(keys::REMOTES.to_owned(), encode_remotes(cluster))),
+        ConfigPart::BackupHistory(uuid) => {
+            changes.insert(keys::backup_history(*uuid), cluster.offsite.histories.get(uuid).map(encode));
+        }
         ConfigPart::All => change_all(cluster, changes),
     }
 }
@@ -143,6 +148,10 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
     changes.extend(cluster.roll.iter().map(|roll| (keys::ROLL.to_owned(), Some(encode(roll)))));
     changes.extend(encode_pools(cluster).map(|pools| (keys::POOLS.to_owned(), Some(pools))));
     changes.extend(encode_schedules(cluster).map(|all| (keys::BACKUP_SCHEDULES.to_owned(), Some(all))));
+    changes.extend(encode_remotes(cluster).map(|all| (keys::REMOTES.to_owned(), Some(all))));
+    changes.extend(
+        cluster.offsite.histories.iter().map(|(uuid, it)| (keys::backup_history(*uuid), Some(encode(it)))),
+    );
     changes.extend(encode_tags(cluster).map(|tags| (keys::CLUSTER_TAGS.to_owned(), Some(tags))));
     let access = Vec::from(cluster.access.clone());
     changes.extend(access.iter().map(|record| (keys::access(&record.key()), Some(encode(record)))));
@@ -151,6 +160,10 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
 /// In a record of their own: the cluster-wide one is written with each commit, and tags may be many.
 fn encode_tags(cluster: &Cluster) -> Option<String> {
     (!cluster.tags.is_empty()).then(|| encode(&cluster.tags))
+}
+
+fn encode_remotes(cluster: &Cluster) -> Option<String> {
+    (!cluster.offsite.remotes.is_empty()).then(|| encode(&cluster.offsite.remotes))
 }
 
 fn encode_unconfirmed(cluster: &Cluster) -> Option<String> {
@@ -237,11 +250,20 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
         unconfirmed: optional(records, keys::UNCONFIRMED)?.unwrap_or_default(),
         roll: optional(records, keys::ROLL)?,
         backup_schedules: optional(records, keys::BACKUP_SCHEDULES)?.unwrap_or_default(),
+        offsite: offsite(records)?,
         pools: optional(records, keys::POOLS)?.unwrap_or_default(),
         groups: objects(records, keys::GROUP, |group: &Group| (keys::group(group.uuid), group.uuid))?,
         networks: objects(records, keys::NETWORK, |it: &Network| (keys::network(it.uuid), it.uuid))?,
     };
     Ok(Some(cluster))
+}
+
+fn offsite(records: &Records) -> Result<Offsite, ClusterRecordError> {
+    let key = |it: &BackupHistory| (keys::backup_history(it.instance), it.instance);
+    Ok(Offsite {
+        remotes: optional(records, keys::REMOTES)?.unwrap_or_default(),
+        histories: objects(records, keys::BACKUP_HISTORY, key)?,
+    })
 }
 
 fn access(records: &Records) -> Result<Access, ClusterRecordError> {
@@ -256,6 +278,7 @@ fn check_no_parts(records: &Records) -> Result<(), ClusterRecordError> {
         keys::INSTANCE,
         keys::EXPORT,
         keys::IMAGE,
+        keys::BACKUP_HISTORY,
         keys::CLIENT,
         keys::ACCESS,
         keys::CLEANUP,

@@ -33,6 +33,7 @@ pub const TRANSITION: &str = "transition";
 /// The added storage pools, and the default pools.
 pub const POOLS: &str = "pools";
 pub const BACKUP_SCHEDULES: &str = "backup_schedules";
+pub const REMOTES: &str = "remotes";
 /// The number that the next job gets, at the least. Written with every commit that archives jobs, since numbers are
 /// otherwise drawn above the highest live job's, and the archive may hold a higher one. Kept when the cluster ends.
 pub const NEXT_JOB: &str = "next_job";
@@ -121,6 +122,13 @@ pub fn instance(name: &InstanceName) -> String {
 
 pub fn export(uuid: Uuid) -> String {
     format!("{EXPORT}{uuid}")
+}
+
+/// The prefix of the keys of instances' last uploads and drills.
+pub const BACKUP_HISTORY: &str = "backup_history/";
+
+pub fn backup_history(instance: Uuid) -> String {
+    format!("{BACKUP_HISTORY}{instance}")
 }
 
 pub fn image(name: &OsName) -> String {

@@ -110,6 +110,7 @@ pub fn restore(
             (keys::GENERATION.to_owned(), encode(&(generation + 1))),
         ];
         puts.extend(lost_commit_records(&cluster));
+        puts.extend(read_only_remotes(&cluster));
         amend(&copy, &Batch { puts, ..Batch::default() })?;
         let kept = set_aside(store, moment)?;
         publish(&copy, store)?;
@@ -128,6 +129,13 @@ pub(crate) fn lost_commit_records(cluster: &Cluster) -> Vec<(String, String)> {
     let keys = [keys::COMMITS_LOST, keys::RECOVERY_SUSPENDED].into_iter().filter(|_| uses_recovery);
     let unconfirmed = (keys::UNCONFIRMED.to_owned(), encode(&Unconfirmed::all(cluster)));
     keys.map(|key| (key.to_owned(), encode(&true))).chain([unconfirmed]).collect()
+}
+
+/// Returns the record that keeps a restored cluster from writing to the remotes of an original that may still run.
+fn read_only_remotes(cluster: &Cluster) -> Option<(String, String)> {
+    let mut remotes = Arc::unwrap_or_clone(cluster.offsite.remotes.clone());
+    remotes.values_mut().for_each(|remote| remote.is_read_only = true);
+    (!remotes.is_empty()).then(|| (keys::REMOTES.to_owned(), encode(&remotes)))
 }
 
 type Found = (Cluster, (Vec<Job>, Vec<Arc<JobBrief>>));

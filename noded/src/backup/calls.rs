@@ -6,7 +6,8 @@ use muster_core::calls::{BackupCall, Output};
 use muster_host::error_chain;
 
 use super::{
-    Result, capture, directory::Directory, error::check_cancel, generations, inventory, prune, snapshots,
+    Result, capture, directory::Directory, drill, error::check_cancel, generations, inventory, offsite,
+    prune, snapshots,
 };
 use crate::{hypervisor::CaptureRequest, node::Node, storage::Task};
 
@@ -48,6 +49,13 @@ pub(crate) fn perform(call: &BackupCall, on: &Arc<Node>, job: u64, task: Task<'_
         BackupCall::Prune { directory, names } => {
             prune::prune(&on.backup_path(*directory), names, &|| check_cancel(task.cancel)).map(done)
         }
+        BackupCall::Remote { remote, task: what } => {
+            offsite::tasks::perform(on, remote, what, task).map(done)
+        }
+        BackupCall::AwaitAgent { instance, timeout_ms } => {
+            drill::await_agent(on, *instance, *timeout_ms, task.cancel)
+        }
+        BackupCall::DropLogs { instance } => Ok(on.hypervisors.remove_logs(*instance).map(done)?),
         BackupCall::Verify { directory, names } => {
             generations::verify(&Directory::own(&on.backup_path(*directory))?, names, task).map(done)
         }

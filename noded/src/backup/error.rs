@@ -21,6 +21,8 @@ pub(crate) enum BackupError {
     Damaged { path: PathBuf, why: String },
     #[error("{0}")]
     Refused(String),
+    #[error("{message}")]
+    Restic { cause: Option<super::offsite::Cause>, message: String },
     #[error("could not read the disk")]
     Read(#[source] io::Error),
     #[error(transparent)]

@@ -9,12 +9,14 @@ mod capture;
 mod chain;
 mod changes;
 mod directory;
+mod drill;
 mod error;
 pub(crate) mod external;
 mod generations;
 pub(crate) mod inventory;
 mod layer;
 mod layer_writer;
+pub(crate) mod offsite;
 mod prune;
 mod receiver;
 mod snapshots;
@@ -24,8 +26,8 @@ mod sums;
 mod tests;
 mod view;
 
-pub use self::external::read_backup_disk;
 pub(crate) use self::{error::BackupError, receiver::Receiver, snapshots::copy_for_export};
+pub use self::{external::read_backup_disk, offsite::download::unpack_segments};
 
 /// The unit of checksums and of an image's clusters.
 const CHUNK: u64 = 64 * 1024;

@@ -9,6 +9,7 @@ use super::{
     directory::Directory,
     external::{self, Plain},
     generations,
+    offsite::download,
     sums::CHECKSUM_BYTES,
 };
 use crate::{
@@ -107,6 +108,10 @@ impl Reader {
                     external::open_dump(&Directory::external(path, roots)?, file, *exported_mib, *size_mib)?;
                 Ok(Reader { length, ..Reader::of_file(file, bytes) })
             }
+            BackupImage::Remote { remote, snapshot, index, segments, .. } => {
+                let disk = (snapshot.clone(), *index);
+                Ok(download::reader(node.restic.clone(), remote.clone(), disk, length, segments.clone()))
+            }
             BackupImage::Baseline { .. } => Err(BackupError::Refused("a baseline cannot be read".to_owned())),
         }
     }
@@ -117,6 +122,7 @@ fn length(image: &BackupImage) -> u64 {
         BackupImage::Layer { size_mib, .. }
         | BackupImage::Changes { size_mib, .. }
         | BackupImage::External { size_mib, .. }
+        | BackupImage::Remote { size_mib, .. }
         | BackupImage::Dump { size_mib, .. } => size_mib.saturating_mul(MIB),
         BackupImage::Checksums { size_mib, .. } => size_mib.saturating_mul(MIB / CHUNK * CHECKSUM_BYTES),
         BackupImage::Baseline { .. } => 0,
@@ -156,6 +162,7 @@ impl Writer {
             | BackupImage::Checksums { .. }
             | BackupImage::Changes { .. }
             | BackupImage::External { .. }
+            | BackupImage::Remote { .. }
             | BackupImage::Dump { .. } => {
                 Err(BackupError::Refused(format!("an image of {sent_length} bytes cannot be written there")))
             }

@@ -176,9 +176,10 @@ pub(crate) fn image_status(error: &BackupError) -> Status {
         BackupError::Image(ImageError::Write(_)) | BackupError::Read(_) | BackupError::Hypervisor(_) => {
             Status::internal(text)
         }
-        BackupError::Damaged { .. } | BackupError::Refused(_) | BackupError::File(_) => {
-            Status::failed_precondition(text)
-        }
+        BackupError::Damaged { .. }
+        | BackupError::Refused(_)
+        | BackupError::Restic { .. }
+        | BackupError::File(_) => Status::failed_precondition(text),
         BackupError::Image(ImageError::Full(error)) => storage_status(error),
         BackupError::Cancelled | BackupError::Image(ImageError::Cancelled) => Status::aborted(text),
     }

@@ -36,6 +36,9 @@ pub trait Logs {
     /// # Errors
     /// When a log exists and cannot be read.
     fn log(&self, instance: Uuid) -> Result<GuestLog, FileError>;
+
+    /// Deletes the logs of a guest's finished runs.
+    fn remove(&self, instance: Uuid) -> Result<(), muster_host::FileError>;
 }
 
 /// The ends of a guest's logs. The guest controls their content.
@@ -52,6 +55,9 @@ pub trait GuestAgents {
     /// Asks a guest's agent for its network interfaces, within a few seconds. Other calls for the guest may be in progress.
     /// Returns `None` if the guest is down or has no agent port.
     fn interfaces(&self, instance: Uuid) -> BoxFuture<'_, Option<Result<Vec<GuestInterface>, AgentError>>>;
+
+    /// Returns the socket of a running guest's agent.
+    fn socket(&self, instance: Uuid) -> Option<std::path::PathBuf>;
 }
 
 /// A network interface as a guest's agent reports it.

@@ -75,6 +75,10 @@ impl Hypervisors {
         HypervisorKind::ALL.into_iter().map(|kind| self.of_kind(kind))
     }
 
+    pub(crate) fn remove_logs(&self, instance: Uuid) -> Result<(), muster_host::FileError> {
+        self.all().filter_map(Hypervisor::logs).try_for_each(|logs| logs.remove(instance))
+    }
+
     /// Returns the hypervisor that knows a guest, or else the fake one, which must not report a copy of its disks as done.
     pub fn of_guest(&self, instance: Uuid) -> &dyn Hypervisor {
         self.all().find(|hypervisor| hypervisor.knows(instance)).unwrap_or(&self.fake)

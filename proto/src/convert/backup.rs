@@ -16,7 +16,7 @@ use muster_core::{
 
 use super::{
     WireError,
-    message::{Field, Message, read_list, variants, write_list},
+    message::{Field, Message, structs, variants, write_list},
 };
 use crate::v1;
 
@@ -119,6 +119,9 @@ variants! {
     Publish { directory, name, manifest, kept }
     Prune { directory, names }
     Verify { directory, names }
+    Remote { remote, task }
+    AwaitAgent { instance, timeout_ms }
+    DropLogs { instance }
 }
 
 variants! {
@@ -129,23 +132,49 @@ variants! {
     Changes { instance, disk, size_mib, parent_mib }
     External { path, roots, name, index, size_mib }
     Dump { path, roots, file, index, exported_mib, size_mib }
+    Remote { remote, snapshot, index, size_mib, segments }
 }
 
 impl Message for BackupExport {
     type Wire = v1::BackupExport;
 
     fn read(wire: Self::Wire) -> Result<Self, WireError> {
-        let v1::BackupExport { instance, node, no_shutdown, shutdown_timeout_s, incremental, keep, schedule } =
-            wire;
+        let v1::BackupExport {
+            instance,
+            node,
+            no_shutdown,
+            shutdown_timeout_s,
+            incremental,
+            keep,
+            schedule,
+            remote,
+        } = wire;
         let op = BackupExport::new(Field::read("instance", instance)?, Field::read("node", node)?);
         let schedule = Field::read("schedule", schedule)?;
-        Ok(BackupExport { no_shutdown, shutdown_timeout_s, incremental, keep, schedule, ..op })
+        Ok(BackupExport {
+            no_shutdown,
+            shutdown_timeout_s,
+            incremental,
+            keep,
+            schedule,
+            remote: Field::read("remote", remote)?,
+            ..op
+        })
     }
 
     fn write(self) -> Self::Wire {
         let BackupExport { no_shutdown, shutdown_timeout_s, incremental, keep, .. } = self;
         let (instance, node, schedule) = (self.instance.write(), self.node.write(), self.schedule.write());
-        v1::BackupExport { instance, node, no_shutdown, shutdown_timeout_s, incremental, keep, schedule }
+        v1::BackupExport {
+            instance,
+            node,
+            no_shutdown,
+            shutdown_timeout_s,
+            incremental,
+            keep,
+            schedule,
+            remote: self.remote.write(),
+        }
     }
 }
 
@@ -167,27 +196,19 @@ impl Message for SnapshotRollback {
     }
 }
 
-impl Field for ScheduleSettings {
-    type Wire = Option<v1::ScheduleSettings>;
+mod list {
+    pub(super) use crate::convert::message::{read_list as read, write_list as write};
+}
 
-    fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
-        let v1::ScheduleSettings { node, at, instances, tags, keep_daily, keep_weekly, parallel, window_ms } =
-            wire.unwrap_or_default();
-        let (node, at) = (Field::read("settings.node", node)?, Field::read("settings.at", at)?);
-        let (instances, tags) =
-            (read_list("settings.instances", instances)?, read_list("settings.tags", tags)?);
-        Ok(ScheduleSettings { node, at, instances, tags, keep_daily, keep_weekly, parallel, window_ms })
-    }
-
-    fn write(self) -> Self::Wire {
-        let ScheduleSettings { node, at, instances, tags, keep_daily, keep_weekly, parallel, window_ms } =
-            self;
-        let (node, at, instances, tags) = (node.write(), at.write(), write_list(instances), write_list(tags));
-        Some(v1::ScheduleSettings { node, at, instances, tags, keep_daily, keep_weekly, parallel, window_ms })
+structs! {
+    ScheduleSettings = ScheduleSettings {
+        node, at, instances as list, tags as list, keep_daily, keep_weekly, parallel, window_ms, time_zone, every_ms,
+        keep_last, remote, drill_every_ms, drill_node, drill_pool, drill_timeout_ms
     }
 }
 
 pub fn schedule_settings(cluster: &Cluster, schedule: &BackupSchedule) -> v1::ScheduleSettings {
+    let drills = schedule.drills.as_ref();
     v1::ScheduleSettings {
         node: Some(schedule.node.to_string()),
         at: Some(schedule.at.into()),
@@ -197,6 +218,14 @@ pub fn schedule_settings(cluster: &Cluster, schedule: &BackupSchedule) -> v1::Sc
         keep_weekly: Some(schedule.keep_weekly),
         parallel: Some(schedule.parallel),
         window_ms: Some(schedule.window_ms),
+        time_zone: Some(schedule.time_zone.clone().into()),
+        every_ms: Some(schedule.period_ms()),
+        keep_last: Some(schedule.retention().last),
+        remote: schedule.remote.clone().write(),
+        drill_every_ms: drills.map(|it| it.every_ms),
+        drill_node: drills.and_then(|it| it.node.clone()).write(),
+        drill_pool: drills.and_then(|it| it.pool.clone()).write(),
+        drill_timeout_ms: drills.and_then(|it| it.timeout_ms),
     }
 }
 

@@ -11,13 +11,14 @@ use muster_core::{
     devices::DeviceRef,
     disk_template::DiskTemplate,
     groups::AllocPolicy,
-    model::backup::TimeOfDay,
+    model::backup::{TimeOfDay, TimeZone},
     names::{
         ClientName, ClusterName, GenerationName, GroupName, InstanceName, NetworkName, NodeName, OsName,
-        ProjectName, ScheduleName, SnapshotName, TokenName, UserName,
+        ProjectName, RemoteName, ScheduleName, SnapshotName, TokenName, UserName,
     },
     networks::{MacPrefix, Subnet, Subnet6},
     node_access::FilePath,
+    offsite::{Location, SnapshotId},
     ops::{Change, EvacuationScope, Hotplug, IpChange, RebootKind, RollAction},
     storage::{PoolKind, PoolName},
     tags::{Tag, TagObject, Tags},
@@ -95,6 +96,12 @@ texts! {
     GenerationName: |field, text| GenerationName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
     FilePath: |field, text| text.parse().map_err(|source| WireError::Allowed { field, source }), Into::into;
     TimeOfDay: |field, text| TimeOfDay::parse(text).ok_or_else(|| WireError::wrong(field, text, TimeOfDay::EXPECTED)), Into::into;
+    TimeZone: |field, text| TimeZone::parse(text).ok_or_else(|| WireError::wrong(field, text, TimeZone::EXPECTED)), Into::into;
+    RemoteName: |field, text| RemoteName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
+    // An invalid one may contain a password.
+    Location: |field, text| Location::parse(text).ok_or_else(|| WireError::wrong(field, "...", Location::EXPECTED)), Into::into;
+    SnapshotId: |field, text| text.to_owned().try_into().map_err(|right| WireError::wrong(field, text, right)),
+        |id| id.as_str().to_owned();
     PoolName: |field, text| fields::params(field, PoolName::parse(text)), |name| name.to_string();
     PoolKind: |field, text| fields::params(field, PoolKind::parse(text)), Into::into;
     DeviceRef: fields::device, Into::into;
@@ -192,6 +199,16 @@ impl<T: Field> Field for Option<T> {
     }
     fn write(self) -> Self::Wire {
         self.map(T::write)
+    }
+}
+
+impl<T: Field> Field for Box<T> {
+    type Wire = T::Wire;
+    fn read(field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+        T::read(field, wire).map(Box::new)
+    }
+    fn write(self) -> Self::Wire {
+        T::write(*self)
     }
 }
 
@@ -332,3 +349,25 @@ macro_rules! variants {
     (@name $name:ident $($unused:ident)?) => { stringify!($name) };
 }
 pub(super) use variants;
+
+/// Makes a struct a [`Field`] whose message has the same fields. Those after a `;` are not sent, and get their defaults.
+macro_rules! structs {
+    ($($name:ident = $wire:ident { $($field:ident $(as $codec:ident)?),+ $(; $local:ident)? })+) => {$(
+        impl Field for $name {
+            type Wire = Option<v1::$wire>;
+
+            fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
+                let v1::$wire { $($field),+ } = wire.unwrap_or_default();
+                Ok($name {
+                    $($field: variants!(@function read $($codec)?)(stringify!($field), $field)?,)+
+                    $($local: Default::default())?
+                })
+            }
+
+            fn write(self) -> Self::Wire {
+                Some(v1::$wire { $($field: variants!(@function write $($codec)?)(self.$field)),+ })
+            }
+        }
+    )+};
+}
+pub(super) use structs;

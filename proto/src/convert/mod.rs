@@ -22,6 +22,7 @@ mod label;
 pub mod message;
 mod migration;
 pub mod mirror;
+pub mod offsite;
 pub mod operation;
 pub mod os;
 pub mod parameters;

@@ -165,7 +165,9 @@ macro_rules! operations {
 }
 
 operations! {
+    BackupDrill { instance, backup, node, pool, timeout_ms, placement }
     BackupRemove { instance, node, generation, all, uuid }
+    BackupUpload { instance, remote, node, generation, id }
     BackupVerify { instance, node, generation }
     CertificatesRenew { nodes, new_ca }
     ClientCertificateRevoke { name }
@@ -219,6 +221,13 @@ operations! {
     ProjectAdd { name, settings }
     ProjectModify { name, settings }
     ProjectRemove { name }
+    InstanceRestore { instance, backup, placement }
+    RemoteAdd { name, create, settings }
+    RemoteCheck { name, read_data }
+    RemoteModify { name, settings }
+    RemotePrune { name, forget }
+    RemoteRemove { name }
+    RemoteSave { name }
     ScheduleAdd { name, settings }
     ScheduleModify { name, settings }
     ScheduleRemove { name }

@@ -62,6 +62,10 @@ pub fn repeat_key(request: &v1::ExecuteRequest) -> Vec<u8> {
     {
         *guest = guest.take().map(protocol2::downgrade);
     }
+    if let Some(Call::Backup(v1::BackupCall { call: Some(v1::backup_call::Call::Remote(call)) })) = &mut call
+    {
+        call.remote.iter_mut().for_each(|it| it.secrets = None);
+    }
     // A new master has lost the secret parameters, and the journal must not hold a digest of them.
     if let Some(
         Call::OsCreate(v1::OsCreate { context, .. })

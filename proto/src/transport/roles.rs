@@ -235,6 +235,9 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.SummaryService/FindInstances", TEAM_READER),
     ("/muster.v1.SummaryService/FindExports", TEAM_READER),
     ("/muster.v1.ScheduleService/ListSchedules", Roles::READER),
+    ("/muster.v1.OffsiteService/GetOffsiteStatus", Roles::READER),
+    ("/muster.v1.OffsiteService/ListRemoteBackups", Roles::OPERATOR),
+    ("/muster.v1.OffsiteService/StoreRemoteSecrets", Roles::ADMIN),
     ("/muster.v1.QueryService/GetMetrics", Roles::READER),
     ("/muster.v1.QueryService/WatchCluster", TEAM_READER),
     ("/muster.v1.QueryService/InstanceConsole", TEAM_OPERATOR),
@@ -310,6 +313,8 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.NodeService/QueryPool", Roles::MASTER),
     ("/muster.v1.NodeService/ReadGaneti", Roles::MASTER),
     ("/muster.v1.NodeService/ReadManifest", Roles::MASTER),
+    ("/muster.v1.NodeService/QueryRemote", Roles::MASTER),
+    ("/muster.v1.NodeService/StageConfiguration", Roles::MASTER),
     ("/muster.v1.NodeService/ListBackups", Roles::MASTER),
     ("/muster.v1.HostShutdownService/StopGuests", Roles::MASTER),
     ("/muster.v1.HostShutdownService/AllowGuests", Roles::MASTER),
@@ -367,6 +372,8 @@ pub fn purpose(path: &str) -> Option<&'static str> {
         "AccessService/EndSessions" => "ending a user's sessions",
         "AccessService/SearchAudit" => "reading the audit trail",
         "HealthService/AddSilence" | "HealthService/RemoveSilence" => "changing silences",
+        "OffsiteService/ListRemoteBackups" => "listing the backups on a remote",
+        "OffsiteService/StoreRemoteSecrets" => "storing the secrets of a remote",
         "NotificationService/ListTargets" => "listing notification targets",
         "NotificationService/SetTarget" | "NotificationService/RemoveTarget" => {
             "changing notification targets"

@@ -83,6 +83,10 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
     ask!("NodeService/ReadManifest", manifest);
     let backups = v1::ListBackupsRequest { context: context.clone(), ..Default::default() };
     ask!("NodeService/ListBackups", backups);
+    let remote = v1::QueryRemoteRequest { context: context.clone(), ..Default::default() };
+    ask!("NodeService/QueryRemote", remote);
+    let staged = v1::StageConfigurationRequest { context: context.clone(), ..Default::default() };
+    ask!("NodeService/StageConfiguration", staged);
     ask!("NodeService/ReadGaneti", v1::ReadGanetiRequest { context: context.clone(), part: None });
     ask!("NodeService/ListLabels", v1::ListLabelsRequest { context: context.clone() });
     ask!("NodeService/QueryPool", v1::QueryPoolRequest { context: context.clone(), ..Default::default() });

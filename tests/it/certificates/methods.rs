@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 129] = [
+const TABLE: [(&str, Callers); 134] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -90,6 +90,9 @@ const TABLE: [(&str, Callers); 129] = [
     ("/muster.v1.SummaryService/FindInstances", READERS),
     ("/muster.v1.SummaryService/FindExports", READERS),
     ("/muster.v1.ScheduleService/ListSchedules", READERS),
+    ("/muster.v1.OffsiteService/GetOffsiteStatus", READERS),
+    ("/muster.v1.OffsiteService/ListRemoteBackups", OPERATORS),
+    ("/muster.v1.OffsiteService/StoreRemoteSecrets", ADMINS),
     ("/muster.v1.QueryService/GetMetrics", READERS),
     ("/muster.v1.QueryService/WatchCluster", READERS),
     ("/muster.v1.QueryService/InstanceConsole", OPERATORS),
@@ -144,6 +147,8 @@ const TABLE: [(&str, Callers); 129] = [
     ("/muster.v1.NodeService/QueryPool", MASTERS),
     ("/muster.v1.NodeService/ReadGaneti", MASTERS),
     ("/muster.v1.NodeService/ReadManifest", MASTERS),
+    ("/muster.v1.NodeService/QueryRemote", MASTERS),
+    ("/muster.v1.NodeService/StageConfiguration", MASTERS),
     ("/muster.v1.NodeService/ListBackups", MASTERS),
     ("/muster.v1.HostShutdownService/StopGuests", MASTERS),
     ("/muster.v1.HostShutdownService/AllowGuests", MASTERS),

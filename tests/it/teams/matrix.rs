@@ -49,7 +49,7 @@ const RULES: [(Rule, &str); 7] = [
         Rule::ClusterReader,
         "GetQueue ListJobFilters GetWatcher CompareWithNodes PlanBalance GetCapacity ExportState \
          ListNodes ListNodeHooks Explain Verify SummarizeNodes ListSchedules GetMetrics \
-         DiffHookSets ListHookRuns GetLoginMethods",
+         DiffHookSets ListHookRuns GetLoginMethods GetOffsiteStatus",
     ),
     (
         Rule::Closed,
@@ -58,7 +58,8 @@ const RULES: [(Rule, &str); 7] = [
          DiscardUpload SyncHookSet RunAgain ListHookCases Rehearse EndSessions SearchAudit \
          BeginOidcLogin Login ReportLogin Health ServerReflection MasterService \
          AgentService HookService NodeService HostShutdownService NodeImageService \
-         TransferService NodeCommandService NotificationService AddSilence RemoveSilence",
+         TransferService NodeCommandService NotificationService AddSilence RemoveSilence \
+         ListRemoteBackups StoreRemoteSecrets",
     ),
 ];
 
@@ -67,6 +68,8 @@ const TEAM_OPERATIONS: &str = "BACKUP_EXPORT BACKUP_REMOVE BACKUP_VERIFY INSTANC
     INSTANCE_REMOVE INSTANCE_RENAME INSTANCE_ROLLBACK INSTANCE_SHUTDOWN \
     INSTANCE_SNAPSHOT INSTANCE_SNAPSHOT_REMOVE INSTANCE_START TAGS_DEL TAGS_SET";
 const OTHER_OPERATIONS: &str = "ADD_NODE BACKUP_SCHEDULE_ADD BACKUP_SCHEDULE_MODIFY BACKUP_SCHEDULE_REMOVE \
+    BACKUP_DRILL BACKUP_UPLOAD BACKUP_REMOTE_ADD BACKUP_REMOTE_CHECK BACKUP_REMOTE_MODIFY \
+    BACKUP_REMOTE_PRUNE BACKUP_REMOTE_REMOVE BACKUP_REMOTE_SAVE INSTANCE_RESTORE \
     CERTIFICATES_RENEW CLIENT_CERTIFICATE_REVOKE CLIENT_CERTIFICATE_SIGN \
     CLUSTER_BALANCE CLUSTER_DESTROY CLUSTER_MODIFY CLUSTER_RECONCILE CLUSTER_RENAME \
     CLUSTER_ROLL CLUSTER_VERIFY GANETI_CLUSTER_IMPORT GANETI_FINISH GANETI_GIVE_BACK \

@@ -33,10 +33,11 @@ const USES: [(&str, &[&str]); 17] = [
 const REPLACEMENTS: [&str; 1] = ["replica/statistics"];
 
 /// All that `core` depends on.
-const CORE_DEPENDENCIES: [&str; 11] = [
+const CORE_DEPENDENCIES: [&str; 12] = [
     "base64",
     "configparser",
     "humantime",
+    "jiff",
     "regex-lite",
     "roxmltree",
     "rpds",

@@ -280,6 +280,7 @@ impl Simulation {
             MasterCall::CopyImage { from_node, to_node, .. } => vec![from_node, to_node],
             MasterCall::PendingDeliver { node, .. } | MasterCall::NodeLeave { node, .. } => vec![node],
             MasterCall::HandOver { to } => vec![to],
+            MasterCall::Offsite(call) => vec![call.node()],
             MasterCall::Host(call) => return self.host_call(call),
             MasterCall::CaCreate { .. }
             | MasterCall::ImageFetch { .. }
@@ -329,6 +330,7 @@ impl Simulation {
             | MasterCall::CertificateRenew { .. }
             | MasterCall::Fence { .. }
             | MasterCall::Host(_)
+            | MasterCall::Offsite(_)
             | MasterCall::ClientSign { .. }
             | MasterCall::HandOver { .. }
             | MasterCall::CandidateAdd { .. }

@@ -411,6 +411,8 @@ fn key_of(touched: ConfigPart) -> Option<String> {
         ConfigPart::Network(uuid) => Some(keys::network(uuid)),
         ConfigPart::Pools => Some(keys::POOLS.to_owned()),
         ConfigPart::BackupSchedules => Some(keys::BACKUP_SCHEDULES.to_owned()),
+        ConfigPart::Remotes => Some(keys::REMOTES.to_owned()),
+        ConfigPart::BackupHistory(uuid) => Some(keys::backup_history(uuid)),
         ConfigPart::Unconfirmed => Some(keys::UNCONFIRMED.to_owned()),
         ConfigPart::Transition => Some(keys::TRANSITION.to_owned()),
         ConfigPart::Roll => Some(keys::ROLL.to_owned()),

@@ -32,6 +32,9 @@ pub struct Generation {
     pub was_frozen: bool,
     /// The effective values of the hypervisor parameters on which the installed system depends.
     pub hardware: Overrides<HvParams>,
+    /// The UUID of the remote to which it has yet to be uploaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_upload: Option<Uuid>,
 }
 
 impl GenerationName {
@@ -51,6 +54,10 @@ impl Export {
     /// Returns its number, if it is a generation.
     pub fn number(&self) -> Option<u32> {
         self.generation.as_ref().map(|it| it.number)
+    }
+
+    pub fn pending_upload(&self) -> Option<Uuid> {
+        self.generation.as_ref()?.pending_upload
     }
 
     /// Returns `TIME-NUMBER-ID` for a generation. The ID tells it from a failed attempt whose files are still there.

@@ -219,6 +219,7 @@ impl Manifest {
                 is_incremental: false,
                 stored_bytes: 0,
                 was_frozen: false,
+                pending_upload: None,
                 hardware: self.hardware.unwrap_or_default(),
             }),
             project: None,

@@ -3,14 +3,16 @@
 mod generation;
 pub mod manifest;
 mod ownership;
-mod retention;
+mod record;
 mod schedule;
 
 pub use self::{
     generation::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation},
     ownership::{ExportChange, sort_by_age},
-    retention::Retention,
-    schedule::{BackupSchedule, BackupSchedules, TimeOfDay},
+    record::Record,
+    schedule::{BackupSchedule, BackupSchedules, Drills, TimeOfDay},
 };
-
-const DAY_MS: u64 = 24 * 3_600_000;
+pub use crate::{
+    retention::Retention,
+    time_zone::{DAY_MS, TimeZone},
+};

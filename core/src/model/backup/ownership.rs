@@ -21,6 +21,7 @@ pub enum ExportChange {
     },
     Missing(bool),
     Project(Uuid),
+    Uploaded,
 }
 
 impl Export {
@@ -34,6 +35,7 @@ impl Export {
             ExportChange::Owner { from, to } if self.owner == from => self.owner = Some(to),
             ExportChange::Owner { .. } => {}
             ExportChange::Project(project) => self.project = Some(project),
+            ExportChange::Uploaded => self.generation.iter_mut().for_each(|it| it.pending_upload = None),
             ExportChange::Missing(is_missing) => self.is_missing = is_missing,
         }
     }

@@ -5,16 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::DAY_MS;
+use super::{DAY_MS, TimeZone};
 use crate::{
     model::{Cluster, Instance, backup::Retention},
-    names::{InstanceName, NodeName, ScheduleName},
+    names::{InstanceName, NodeName, RemoteName, ScheduleName},
+    storage::PoolName,
     tags::Tags,
 };
 
 pub type BackupSchedules = BTreeMap<ScheduleName, BackupSchedule>;
 
-/// A time of day in UTC.
+/// The most that a schedule keeps by default of the backups of the last day.
+const KEEP_LAST_DEFAULT_MAX: u32 = 48;
+
+/// A local time of day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct TimeOfDay {
@@ -22,7 +26,7 @@ pub struct TimeOfDay {
 }
 
 impl TimeOfDay {
-    pub const EXPECTED: &'static str = "expected HH:MM or HH:MM:SS in UTC, such as 02:30";
+    pub const EXPECTED: &'static str = "expected HH:MM or HH:MM:SS, such as 02:30";
 
     pub fn parse(text: &str) -> Option<Self> {
         let number = |(index, part): (usize, &str)| {
@@ -36,12 +40,6 @@ impl TimeOfDay {
             }
             _ => None,
         }
-    }
-
-    /// Returns its first occurrence after a time.
-    pub fn next_ms(self, after_ms: u64) -> u64 {
-        let same_day = after_ms / DAY_MS * DAY_MS + self.seconds * 1000;
-        if same_day > after_ms { same_day } else { same_day + DAY_MS }
     }
 }
 
@@ -60,16 +58,36 @@ impl TryFrom<String> for TimeOfDay {
     }
 }
 
-/// A daily incremental backup of some instances.
+/// The restore drills of a schedule.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Drills {
+    pub every_ms: u64,
+    /// By default the node that reads the backup.
+    pub node: Option<NodeName>,
+    pub pool: Option<PoolName>,
+    pub timeout_ms: Option<u64>,
+    /// When they were turned on.
+    pub since_ms: u64,
+}
+
+/// A regular incremental backup of some instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupSchedule {
     /// The node that stores the generations.
     pub node: NodeName,
     pub at: TimeOfDay,
+    #[serde(default, skip_serializing_if = "TimeZone::is_utc")]
+    pub time_zone: TimeZone,
+    /// A divisor of a day; `None` for a whole one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub every_ms: Option<u64>,
     /// The UUID follows an instance that is renamed, and the name one that is restored.
     pub instances: BTreeMap<InstanceName, Uuid>,
     /// Also selects the instances that have any of these.
     pub tags: Tags,
+    /// By default the backups of one day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_last: Option<u32>,
     pub keep_daily: u32,
     pub keep_weekly: u32,
     /// Most jobs at a time.
@@ -78,6 +96,11 @@ pub struct BackupSchedule {
     pub window_ms: u64,
     /// When its time or its node was last set. Nothing was due before.
     pub since_ms: u64,
+    /// The remote to which its generations are uploaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<RemoteName>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drills: Option<Drills>,
 }
 
 impl BackupSchedule {
@@ -93,11 +116,30 @@ impl BackupSchedule {
             parallel: 2,
             window_ms: 6 * 3_600_000,
             since_ms: now_ms,
+            time_zone: TimeZone::default(),
+            every_ms: None,
+            keep_last: None,
+            remote: None,
+            drills: None,
         }
     }
 
     pub fn retention(&self) -> Retention {
-        Retention { last: 1, daily: self.keep_daily, weekly: self.keep_weekly }
+        let per_day = u32::try_from(DAY_MS / self.period_ms()).unwrap_or(u32::MAX);
+        let last = self.keep_last.unwrap_or(per_day.min(KEEP_LAST_DEFAULT_MAX));
+        Retention { last, daily: self.keep_daily, weekly: self.keep_weekly, monthly: 0 }
+    }
+
+    pub fn period_ms(&self) -> u64 {
+        self.every_ms.unwrap_or(DAY_MS)
+    }
+
+    /// Returns its first run after a time.
+    pub fn next_ms(&self, after_ms: u64) -> u64 {
+        let (period, zone) = (self.period_ms(), &self.time_zone);
+        let first = zone.local_ms(after_ms) / period * period + self.at.seconds * 1000 % period;
+        let mut runs = (0..=2 * DAY_MS / period).filter_map(|index| zone.unix_ms(first + index * period));
+        runs.find(|ms| *ms > after_ms).unwrap_or(after_ms + period)
     }
 
     fn selects(&self, instance: &Instance) -> bool {
@@ -132,7 +174,7 @@ impl BackupSchedule {
             .into_iter()
             .chain(last_ms)
             .filter(|ms| *ms < now_ms + DAY_MS);
-        self.at.next_ms(times.max().unwrap_or(0))
+        self.next_ms(times.max().unwrap_or(0))
     }
 }
 
@@ -164,6 +206,25 @@ mod tests {
         for text in ["", "2", "24:00", "2:5", "02:60", "+2:00", "2:00pm", "1:00:00:00", "02:00Z"] {
             assert_eq!(TimeOfDay::parse(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_change_of_the_clocks_neither_skips_nor_repeats_a_run() {
+        let runs = |every_h: u64, day: u64| {
+            let schedule = BackupSchedule {
+                at: TimeOfDay::parse("02:30").unwrap(),
+                time_zone: TimeZone::parse("Europe/Berlin").unwrap(),
+                every_ms: Some(every_h * 3_600_000),
+                ..BackupSchedule::new(examples::node_name("node2"), 0)
+            };
+            let times = std::iter::successors(Some(day * DAY_MS), |ms| Some(schedule.next_ms(*ms)));
+            Vec::from_iter(times.skip(1).take(3).map(|ms| crate::hooks::timestamp(ms)[5..16].to_owned()))
+        };
+        assert_eq!(runs(24, 20_904), ["03-27T01:30", "03-28T01:30", "03-29T00:30"]);
+        assert_eq!(runs(24, 21_121), ["10-30T00:30", "10-31T00:30", "11-01T01:30"]);
+        assert_eq!(runs(1, 20_905), ["03-28T00:30", "03-28T01:30", "03-28T02:30"]);
+        assert_eq!(runs(6, 21_122), ["10-31T00:30", "10-31T07:30", "10-31T13:30"]);
+        assert_eq!(["", "Berlin", "Etc/Unknown"].map(TimeZone::parse), [None, None, None]);
     }
 
     #[test]

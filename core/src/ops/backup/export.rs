@@ -14,7 +14,7 @@ use crate::{
     model::{
         Cluster, Export, ExportedDisk, ExportedNic, Instance, InstanceParams, Unconfirmed, backup::manifest,
     },
-    names::{InstanceName, NodeName, ScheduleName},
+    names::{InstanceName, NodeName, RemoteName, ScheduleName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, Inquiry, KnownName, ObjectKind, Operation, Plan, Properties,
         Refusal, Row, Submitter, examples, guest, hooks, lookup,
@@ -43,6 +43,9 @@ pub struct BackupExport {
     /// Adds an incremental generation that belongs to this schedule, and applies its retention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<ScheduleName>,
+    /// Adds an incremental generation, and waits for the job that uploads it to this remote.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<RemoteName>,
     #[serde(default, skip_serializing_if = "ExportContext::is_empty")]
     pub context: ExportContext,
 }
@@ -77,12 +80,13 @@ impl BackupExport {
             incremental: false,
             keep: None,
             schedule: None,
+            remote: None,
             context: ExportContext::default(),
         }
     }
 
     pub(super) fn is_incremental(&self) -> bool {
-        self.incremental || self.schedule.is_some()
+        self.incremental || self.schedule.is_some() || self.remote.is_some()
     }
 
     fn stops(&self, instance: &Instance) -> bool {
@@ -329,6 +333,11 @@ impl Operation for BackupExport {
             (examples::shared(true), context, shared),
             generation(BackupExport { keep: Some(1), ..plain.clone() }),
             generation(BackupExport { incremental: true, keep: Some(2), ..plain.clone() }),
+            (
+                examples::with_remote(),
+                examples::context(),
+                BackupExport { remote: Some(examples::remote_name()), ..plain.clone() },
+            ),
             generation(BackupExport {
                 incremental: true,
                 schedule: Some(examples::schedule_name()),

@@ -1,5 +1,7 @@
 //! The check and the plan of an export that adds a generation.
 
+use uuid::Uuid;
+
 use super::{
     capture, deletion,
     export::{BackupExport, Checked},
@@ -13,7 +15,7 @@ use crate::{
         backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention, manifest},
     },
     names::GenerationName,
-    ops::{CheckInput, Plan, Refusal, lookup, plan_parts},
+    ops::{BackupUpload, CheckInput, FollowUp, Plan, Refusal, lookup, plan_parts},
     params::{Overrides, Params},
     text,
 };
@@ -55,7 +57,13 @@ fn ends_directory(cluster: &Cluster, last: &Export) -> bool {
 /// Returns a number that neither the instance nor its name has on the node, so that both identify the generation.
 fn next_number(op: &BackupExport, cluster: &Cluster) -> u32 {
     let listed = cluster.exports_named(op.instance.as_str(), &op.node).into_iter().filter_map(Export::number);
-    listed.chain(op.context.unlisted_number).max().unwrap_or(0).saturating_add(1)
+    let history = cluster.instances.get(&op.instance).and_then(|it| cluster.offsite.histories.get(&it.uuid));
+    listed
+        .chain(op.context.unlisted_number)
+        .chain(history.map(|it| it.generation))
+        .max()
+        .unwrap_or(0)
+        .saturating_add(1)
 }
 
 fn retention(op: &BackupExport, cluster: &Cluster) -> Result<Retention, Refusal> {
@@ -79,6 +87,35 @@ fn retention(op: &BackupExport, cluster: &Cluster) -> Result<Retention, Refusal>
     }
 }
 
+/// Returns the remote that gets the generation. A schedule's may be read-only, which must not stop its local backups.
+fn remote(op: &BackupExport, cluster: &Cluster) -> Result<Option<Uuid>, Refusal> {
+    Ok(match (&op.schedule, &op.remote) {
+        (Some(name), Some(_)) => {
+            return Err(Refusal::invalid(format!("schedule {name} names its own remote: omit --remote")));
+        }
+        (Some(name), None) => {
+            let remote = lookup::schedule(cluster, name)?.remote.as_ref();
+            remote.and_then(|name| cluster.offsite.remotes.get(name)).map(|it| it.uuid)
+        }
+        (None, Some(name)) => Some(cluster.offsite.writable(name)?.uuid),
+        (None, None) => None,
+    })
+}
+
+/// Adds the upload of a single export. Those of schedules are left to the master, which limits their number.
+fn plan_upload(mut plan: Plan, op: &BackupExport, Checked { export, older, .. }: &Checked) -> Plan {
+    let skipped = older.iter().filter(|it| it.pending_upload().is_some());
+    plan.warnings.extend(skipped.map(|it| format!("{} is pruned before it was uploaded", it.describe())));
+    let Some(remote) = op.remote.clone() else { return plan };
+    let upload = BackupUpload {
+        node: Some(op.node.clone()),
+        generation: export.number(),
+        ..BackupUpload::new(op.instance.clone(), remote)
+    };
+    let follow_up = FollowUp { assumes: Some(vec![op.clone().into()]), ..FollowUp::new(upload) };
+    Plan { follow_ups: vec![follow_up], awaits_follow_ups: true, ..plan }
+}
+
 /// Returns the new generation, and those that it prunes.
 pub(super) fn check(
     op: &BackupExport,
@@ -96,7 +133,9 @@ pub(super) fn check(
     let times = Vec::from_iter(
         std::iter::once(given.context.now_ms).chain(own.clone().map(|export| export.created_ms)),
     );
-    let kept = retention(op, given.cluster)?.kept(&times);
+    let schedule = op.schedule.as_ref().and_then(|name| given.cluster.backup_schedules.get(name));
+    let zone = schedule.map(|it| it.time_zone.clone()).unwrap_or_default();
+    let kept = retention(op, given.cluster)?.kept(&times, &zone);
     let mut pruned = Vec::from_iter(
         own.zip(1..).filter(|(_, index)| !kept.contains(index)).map(|(export, _)| Export::clone(export)),
     );
@@ -121,6 +160,7 @@ pub(super) fn check(
         is_incremental: false,
         stored_bytes: 0,
         was_frozen: false,
+        pending_upload: remote(op, given.cluster)?,
         hardware: Overrides::from_pairs(hv.entries().map(|(def, value)| (def.name, value)).filter(
             |(name, value)| HARDWARE.contains(name) || (OPTIONAL_HARDWARE.contains(name) && value == "True"),
         ))?,
@@ -220,6 +260,6 @@ pub(super) fn plan(
         manifest: manifest::write(export, instance),
         kept: kept(op, given.cluster, checked),
     };
-    plan = plan.harmless(plan_parts::backup(&op.node, publish));
+    plan = plan_upload(plan.harmless(plan_parts::backup(&op.node, publish)), op, checked);
     deletion::plan(plan.edit(Edit::ExportPut { export: Box::new(export.clone()) }), older)
 }

@@ -1,6 +1,7 @@
 //! Operations on exports of instances.
 
 pub(super) mod capture;
+pub(super) mod choice;
 mod deletion;
 pub(super) mod export;
 mod generation;
@@ -8,4 +9,5 @@ pub(super) mod owners;
 pub(super) mod remove;
 #[cfg(test)]
 mod tests;
+pub(super) mod upload;
 pub(super) mod verify;

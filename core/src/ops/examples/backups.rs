@@ -1,4 +1,4 @@
-//! Example clusters with snapshots, backup generations and a schedule.
+//! Example clusters with snapshots, backup generations, a schedule and a remote.
 
 use std::sync::Arc;
 
@@ -10,8 +10,12 @@ use crate::{
         Cluster, Export,
         backup::{BackupSchedule, Generation},
     },
-    names::{ScheduleName, SnapshotName},
-    ops::{CheckInput, Operation, SnapshotCreate, SubmitContext, backup::export::exported_disks},
+    names::{RemoteName, ScheduleName, SnapshotName},
+    offsite::Location,
+    ops::{
+        CheckInput, Operation, RemoteAdd, RemoteSettings, SnapshotCreate, SubmitContext,
+        backup::export::exported_disks,
+    },
     params::Overrides,
 };
 
@@ -31,6 +35,7 @@ pub fn with_backups() -> Cluster {
             is_incremental: number > 1,
             stored_bytes: 1 << 20,
             was_frozen: false,
+            pending_upload: None,
             hardware: Overrides::default(),
         };
         let uuid = Uuid::from_u128(0xbac0 + u128::from(number));
@@ -60,4 +65,29 @@ pub fn with_snapshot(cluster: Cluster, instance: &str) -> Cluster {
         SnapshotCreate { instance: instance_name(instance), name: SnapshotName::parse("before").ok() };
     let snapshot = create.check(given).expect("the example has that instance");
     with_instance(cluster, instance, |it| it.snapshots.push(Arc::new(snapshot)))
+}
+
+pub fn remote_name() -> RemoteName {
+    RemoteName::parse("vault").expect("examples use good names")
+}
+
+pub fn remote_add() -> RemoteAdd {
+    let settings = RemoteSettings {
+        location: Location::parse("s3:https://s3.example.org/backups"),
+        secrets_id: Some(Uuid::from_u128(0x5ec)),
+        node: Some(node_name("node2")),
+        ..RemoteSettings::default()
+    };
+    RemoteAdd { name: remote_name(), create: true, settings }
+}
+
+/// Returns [`with_backups`] with the remote `vault`.
+pub fn with_remote() -> Cluster {
+    let (mut cluster, context) =
+        (with_backups(), SubmitContext { seed: Uuid::from_u128(0x0ff5), ..context() });
+    let given =
+        CheckInput { cluster: &cluster, context: &context, local: &cluster.master, undone: &[], hosts: None };
+    let remote = remote_add().check(given).expect("the example has that node");
+    cluster.offsite.remotes = Arc::new([(remote_name(), remote)].into());
+    cluster
 }

@@ -5,7 +5,7 @@ use super::caller;
 use crate::{
     access::Caller,
     disk_template::DiskTemplate,
-    hooks::{Env, HookPhase, HooksVersion, PLACE_PREFIX, ROLL_PREFIX},
+    hooks::{DRILL_PREFIX, Env, HookPhase, HooksVersion, PLACE_PREFIX, ROLL_PREFIX},
     master_address::MasterAddress,
     model::{Cluster, Instance},
     names::{InstanceName, NodeName, OsName},
@@ -174,13 +174,14 @@ pub fn address_points(version: HooksVersion) -> impl Iterator<Item = (AddressPoi
 }
 
 /// The directories of [`GLOBAL_PREFIX`], [`EVENT_POINTS`], [`address_points`], [`SYNC_PREFIX`], [`PLACE_PREFIX`],
-/// [`ROLL_PREFIX`] and [`CONSOLE_PREFIX`].
+/// [`ROLL_PREFIX`], [`DRILL_PREFIX`] and [`CONSOLE_PREFIX`].
 pub fn point_directories(version: HooksVersion) -> impl Iterator<Item = String> {
     let global = [HookPhase::Pre, HookPhase::Post].map(|phase| phase.directory(GLOBAL_PREFIX));
     let events = EVENT_POINTS.iter().map(|point| HookPhase::Post.directory(point.prefix));
     let address = address_points(version).map(|(point, phase)| phase.directory(point.prefix));
     global.into_iter().chain(events).chain(address).chain(
-        [SYNC_PREFIX, PLACE_PREFIX, ROLL_PREFIX, CONSOLE_PREFIX].map(|it| HookPhase::Pre.directory(it)),
+        [SYNC_PREFIX, PLACE_PREFIX, ROLL_PREFIX, DRILL_PREFIX, CONSOLE_PREFIX]
+            .map(|it| HookPhase::Pre.directory(it)),
     )
 }
 
@@ -352,6 +353,7 @@ mod tests {
             "hooks-sync-pre.d",
             "instance-place.d",
             "node-roll.d",
+            "backup-drill.d",
             "instance-console-pre.d",
         ];
         assert_eq!(names, all);

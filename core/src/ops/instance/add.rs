@@ -96,7 +96,7 @@ pub struct InstanceAdd {
 /// The result of the check: the new instance (not yet started) and the source of an import or a clone.
 #[derive(Debug)]
 pub struct Checked {
-    instance: Instance,
+    pub(super) instance: Instance,
     export: Option<Export>,
     original: Option<Original>,
     warnings: Vec<String>,
@@ -352,7 +352,9 @@ impl Operation for InstanceAdd {
     }
 
     fn redact(&mut self) {
-        self.source.iter_mut().for_each(|source| (source.found, source.ganeti) = (None, None));
+        self.source
+            .iter_mut()
+            .for_each(|source| (source.found, source.ganeti, source.stored) = (None, None, None));
         self.cloud_init.redact();
         self.os_params_private = self.os_params_private.redacted();
         self.os_params_secret.0 = self.os_params_secret.0.redacted();

@@ -10,9 +10,10 @@ use crate::{
     calls::{BackupImage, Call, Dumps, Image, NodeCall},
     devices::{BUS_SLOT_FIRST, DiskSettings, MacRequest, NicSettings, Slot},
     locks::{LockName, Locks},
-    model::{Cluster, CopyState, Export, ExportedDisk, ExportedNic, Instance, backup::Generation},
-    names::{InstanceName, NetworkName, NodeName},
+    model::{Cluster, CopyState, Export, ExportedDisk, ExportedNic, Instance},
+    names::{InstanceName, NetworkName, NodeName, RemoteName},
     node_access::FilePath,
+    offsite::{Segments, SnapshotId},
     ops::{
         Change, InstanceAdd, Plan, Refusal,
         backup::{export::exported_nics, owners, remove},
@@ -20,7 +21,7 @@ use crate::{
         network::allocation,
         plan_parts, volumes,
     },
-    params::Params,
+    params::{HvParams, Overrides, Params},
     text,
 };
 
@@ -34,7 +35,13 @@ pub struct ImportSource {
     /// By default the newest export.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u32>,
-    /// The export at that path, which the master reads at submission.
+    /// The remote from which the node reads it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<RemoteName>,
+    /// Its snapshot there, and the segments of each disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored: Option<(SnapshotId, Vec<Segments>)>,
+    /// The export at that path or remote, which the master reads at submission.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found: Option<Box<Export>>,
     /// The rest of that export, if Ganeti wrote it.
@@ -77,6 +84,8 @@ impl ImportSource {
             export,
             generation: None,
             found: None,
+            remote: None,
+            stored: None,
             ganeti: None,
             raw: false,
             omitted: Omitted::default(),
@@ -105,6 +114,12 @@ impl ImportSource {
     }
 
     fn find<'a>(&'a self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
+        if let Some(remote) = &self.remote {
+            cluster.offsite.remote(remote)?;
+            return self.found.as_deref().ok_or_else(|| {
+                Refusal::wrong_state(format!("remote {remote} has not been read: submit the job again"))
+            });
+        }
         if let Some(path) = self.path() {
             return self.found.as_deref().ok_or_else(|| {
                 Refusal::invalid(format!("{path} is read only when the import is submitted: use --dry-run"))
@@ -201,7 +216,37 @@ impl ImportSource {
                 false => plan_raw_dumps(plan, &dumps, export, instance),
             };
         }
-        plan = owners::plan_restore(plan, cluster, export, instance);
+        self.plan_images(owners::plan_restore(plan, cluster, export, instance), cluster, export, instance)
+    }
+
+    /// Returns the image of a disk of one of Muster's own exports.
+    fn image(&self, cluster: &Cluster, export: &Export, index: usize) -> Image {
+        let size_mib = export.disks[index].size_mib;
+        if let Some((name, (snapshot, segments))) = self.remote.as_ref().zip(self.stored.clone()) {
+            let (remote, segments) = (cluster.offsite.remotes[name].access(), segments[index].clone());
+            return Image::Backup(BackupImage::Remote { remote, snapshot, index, size_mib, segments });
+        }
+        match (self.path(), export.generation_name()) {
+            (Some(path), name) => {
+                let roots = cluster.allowed.directories.iter().cloned().collect();
+                Image::Backup(BackupImage::External { path, roots, name, index, size_mib })
+            }
+            (None, Some(name)) => {
+                let directory = export.directory();
+                Image::Backup(BackupImage::Layer { directory, name, index, size_mib, parent_mib: None })
+            }
+            (None, None) => Image::Export { export: export.uuid, name: Export::image(index) },
+        }
+    }
+
+    /// Copies those images to the volumes of the disks in the same slots.
+    pub(super) fn plan_images(
+        &self,
+        mut plan: Plan,
+        cluster: &Cluster,
+        export: &Export,
+        instance: &Instance,
+    ) -> Plan {
         if export.is_missing {
             plan.warnings.push(format!(
                 "{} was not found on {}: gnt-cluster reconcile shows what the node has",
@@ -220,18 +265,8 @@ impl ImportSource {
                 .push("the directory of a plain export has no user data or private OS parameters".to_owned()),
             (_, Some(_)) => {}
         }
-        for (index, &ExportedDisk { slot, size_mib, .. }) in export.disks.iter().enumerate() {
-            let from = match (self.path(), export.generation_name()) {
-                (Some(path), name) => {
-                    let roots = cluster.allowed.directories.iter().cloned().collect();
-                    Image::Backup(BackupImage::External { path, roots, name, index, size_mib })
-                }
-                (None, Some(name)) => {
-                    let directory = export.directory();
-                    Image::Backup(BackupImage::Layer { directory, name, index, size_mib, parent_mib: None })
-                }
-                (None, None) => Image::Export { export: export.uuid, name: Export::image(index) },
-            };
+        for (index, &ExportedDisk { slot, .. }) in export.disks.iter().enumerate() {
+            let from = self.image(cluster, export, index);
             let disk = instance
                 .disks
                 .iter()
@@ -256,7 +291,7 @@ impl ImportSource {
     }
 
     /// Adds the locks on the export, and on the networks and addresses that are exported or `requested`.
-    pub(super) fn lock(&self, locks: Locks, requested: &[NicSettings]) -> Locks {
+    pub(in crate::ops) fn lock(&self, locks: Locks, requested: &[NicSettings]) -> Locks {
         let networks: Vec<&NetworkName> =
             self.expected_nics.iter().filter_map(|nic| self.network(nic)).collect();
         let mut locks = nics::lock(locks, requested, &networks).shared(LockName::Node(&self.node));
@@ -268,6 +303,9 @@ impl ImportSource {
                 locks =
                     locks.shared(LockName::Ip(ip)).shared(LockName::NodeAddresses).shared(LockName::Subnets);
             }
+        }
+        if let Some(remote) = &self.remote {
+            return locks.shared(LockName::Remote(remote));
         }
         if self.expected_instance.is_none() && Uuid::try_parse(&self.export).is_ok() {
             // An export that is not known yet could be replaced under any instance's name.
@@ -299,11 +337,24 @@ fn plan_raw_dumps(mut plan: Plan, dumps: &Dumps, export: &Export, instance: &Ins
 
 /// Sets the hardware of a generation on the instance, where it would now inherit other values.
 pub(super) fn restore_hardware(cluster: &Cluster, instance: &mut Instance, export: Option<&Export>) {
-    let Some(Generation { hardware, .. }) = export.and_then(|it| it.generation.as_ref()) else { return };
+    if let Some(export) = export {
+        instance.params.hv = changed_hardware(cluster, instance, export).under(&instance.params.hv);
+    }
+}
+
+/// Returns the hardware of a generation that differs from the instance's.
+pub(super) fn changed_hardware(
+    cluster: &Cluster,
+    instance: &Instance,
+    export: &Export,
+) -> Overrides<HvParams> {
+    let Some(hardware) = export.generation.as_ref().map(|it| &it.hardware) else {
+        return Overrides::default();
+    };
     let now = cluster.hv_of(instance);
-    let is_same =
-        |name: &str| now.entries().any(|(def, value)| def.name == name && hardware.get(name) == Some(&value));
-    instance.params.hv = hardware.without(is_same).under(&instance.params.hv);
+    hardware.without(|name| {
+        now.entries().any(|(def, value)| def.name == name && hardware.get(name) == Some(&value))
+    })
 }
 
 /// Adds the exported disks, with the settings that the user overrides.

@@ -8,6 +8,7 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, Instance},
     names::{InstanceName, NodeName},
+    offsite::OffsiteChange,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
         Submitter, examples, hooks, lookup, plan_parts, snapshot, volumes,
@@ -98,6 +99,9 @@ impl Operation for InstanceRemove {
         }
         plan = volumes::plan_deactivate(plan, given.cluster, instance)
             .edit(Edit::InstanceRemove { instance: instance.name.clone() });
+        if given.cluster.offsite.histories.contains_key(&instance.uuid) {
+            plan = plan.edit(Edit::Offsite { change: OffsiteChange::HistoryRemove(instance.uuid) });
+        }
         // Nobody tells a node of the generation of an instance that is gone: guests that may still run are stopped by name.
         for node in left_running(given.cluster, instance) {
             let left = Instance { primary: node.clone(), ..instance.clone() };

@@ -6,7 +6,7 @@ use crate::{
     facts::NodeFacts,
     ganeti::{SourceCluster, SourceInstance},
     names::{InstanceName, NodeName},
-    ops::{ClusterReconcile, ExportContext, InstanceAdd, PendingNode, SubmitContext},
+    ops::{ClusterReconcile, ExportContext, ImportSource, InstanceAdd, PendingNode, SubmitContext},
     storage::VolumeId,
 };
 
@@ -21,6 +21,8 @@ pub enum Inquiry<'a> {
     },
     /// The export from which a new instance is restored.
     Source(&'a mut InstanceAdd),
+    /// A backup of an existing instance on a remote.
+    RemoteBackup(&'a mut ImportSource),
     /// Ganeti's configuration, found through this node or the last known master.
     GanetiCluster {
         node: Option<&'a NodeName>,

@@ -51,6 +51,22 @@ fn forget(mut plan: Plan, cluster: &Cluster, node: &NodeName) -> Plan {
     left.into_iter().fold(plan, |plan, id| plan.edit(Edit::CleanupRemove { id }))
 }
 
+/// Refuses a node that a schedule or a remote names.
+fn refuse_backup_roles(cluster: &Cluster, name: &NodeName) -> Result<(), Refusal> {
+    let schedules = cluster.backup_schedules.iter().flat_map(|(schedule, it)| {
+        let roles =
+            [("-n", Some(&it.node)), ("--drill-node", it.drills.as_ref().and_then(|it| it.node.as_ref()))];
+        roles.map(|(flag, node)| ("schedule", schedule.as_str(), flag, node))
+    });
+    let remotes =
+        cluster.offsite.remotes.values().map(|it| ("remote", it.name.as_str(), "-n", Some(&it.node)));
+    schedules.chain(remotes).find(|(.., node)| *node == Some(name)).map_or(Ok(()), |(kind, user, flag, _)| {
+        Err(Refusal::in_use(format!(
+            "backup {kind} {user} uses node {name}: gnt-backup {kind} modify {flag} NODE {user}"
+        )))
+    })
+}
+
 impl Operation for NodeRemove {
     const ROW: Row = Row {
         op_id: "OP_REMOVE_NODE",
@@ -106,11 +122,7 @@ impl Operation for NodeRemove {
             )));
         }
         snapshot::common::refuse_on(given.cluster, name)?;
-        if let Some((schedule, _)) = given.cluster.backup_schedules.iter().find(|(_, it)| it.node == *name) {
-            return Err(Refusal::in_use(format!(
-                "backup schedule {schedule} uses node {name}: gnt-backup schedule modify -n NODE {schedule}"
-            )));
-        }
+        refuse_backup_roles(given.cluster, name)?;
         if !node.offline {
             remove::refuse_exports(given.cluster, name)?;
         }

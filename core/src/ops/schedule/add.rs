@@ -1,4 +1,4 @@
-//! OP_BACKUP_SCHEDULE_ADD: defines a daily backup of some instances.
+//! OP_BACKUP_SCHEDULE_ADD: defines a regular backup of some instances.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,8 @@ use crate::{
     model::{Cluster, backup::BackupSchedule},
     names::ScheduleName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
+        Submitter, examples,
     },
 };
 
@@ -43,6 +44,10 @@ impl Operation for ScheduleAdd {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        self.settings.properties()
+    }
 
     fn locks(&self) -> Locks {
         self.settings.locks()

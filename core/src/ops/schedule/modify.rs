@@ -11,8 +11,8 @@ use crate::{
     },
     names::ScheduleName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples,
-        lookup,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
+        Submitter, examples, lookup,
     },
 };
 
@@ -44,6 +44,10 @@ impl Operation for ScheduleModify {
     }
 
     fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        self.settings.properties()
+    }
 
     fn locks(&self) -> Locks {
         self.settings.locks()

@@ -9,15 +9,17 @@ use crate::{
     locks::{LockName, Locks},
     model::{
         Cluster,
-        backup::{BackupSchedule, BackupSchedules, GENERATIONS_MAX, TimeOfDay},
+        backup::{BackupSchedule, BackupSchedules, DAY_MS, Drills, GENERATIONS_MAX, TimeOfDay, TimeZone},
     },
-    names::{InstanceName, NodeName, ScheduleName},
-    ops::{CheckInput, KnownName, Plan, Refusal, lookup},
+    names::{InstanceName, NodeName, RemoteName, ScheduleName},
+    ops::{Change, CheckInput, KnownName, Plan, Properties, Refusal, instance::drill, lookup},
+    storage::PoolName,
     tags::Tag,
     text,
 };
 
 const PARALLEL_MAX: u32 = 16;
+const PERIOD_MS_MIN: u64 = 60_000;
 const WINDOW_MS_MAX: u64 = 24 * 3_600_000;
 
 /// Settings of a schedule. Absent ones keep their value or their default.
@@ -31,21 +33,76 @@ pub struct ScheduleSettings {
     pub keep_weekly: Option<u32>,
     pub parallel: Option<u32>,
     pub window_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<TimeZone>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub every_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_last: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<Change<RemoteName>>,
+    /// 0 ends the drills.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill_every_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill_node: Option<Change<NodeName>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill_pool: Option<Change<PoolName>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill_timeout_ms: Option<u64>,
 }
 
 impl ScheduleSettings {
     pub(super) fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        let drill_node = if let Some(Change::Set(node)) = &mut self.drill_node { Some(node) } else { None };
         self.instances
             .iter_mut()
             .flatten()
             .map(KnownName::Instance)
-            .chain(self.node.as_mut().map(KnownName::Node))
+            .chain(self.node.iter_mut().chain(drill_node).map(KnownName::Node))
             .collect()
     }
 
     pub(super) fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::ClusterParameters);
         self.node.iter().fold(locks, |locks, node| locks.shared(LockName::Node(node)))
+    }
+
+    pub(super) fn properties(&self) -> Properties {
+        let is_new = self.time_zone.is_some()
+            || self.every_ms.or(self.drill_every_ms).is_some()
+            || self.keep_last.is_some()
+            || self.remote.is_some();
+        Properties { extends_backups: is_new, ..Properties::default() }
+    }
+
+    fn drills(&self, given: CheckInput<'_>, before: Option<&Drills>) -> Result<Option<Drills>, Refusal> {
+        let Some(every_ms @ 1..) = self.drill_every_ms.or(before.map(|it| it.every_ms)) else {
+            if self.drill_node.is_some() || self.drill_pool.is_some() || self.drill_timeout_ms.is_some() {
+                return Err(Refusal::invalid("it has no drills: specify --drill-every".to_owned()));
+            }
+            return Ok(None);
+        };
+        if !(PERIOD_MS_MIN..=366 * DAY_MS).contains(&every_ms) {
+            let given = text::duration(every_ms);
+            return Err(Refusal::invalid(format!(
+                "drills must be from a minute to a year apart, not {given}"
+            )));
+        }
+        if let Some(Change::Set(node)) = &self.drill_node {
+            lookup::node_with_disks(given.cluster, node)?;
+        }
+        if let Some(Change::Set(pool)) = &self.drill_pool {
+            drill::template_of(given.cluster, pool)?;
+        }
+        drill::timeout_ms(self.drill_timeout_ms)?;
+        Ok(Some(Drills {
+            every_ms,
+            node: Change::apply(&self.drill_node, &before.and_then(|it| it.node.clone())),
+            pool: Change::apply(&self.drill_pool, &before.and_then(|it| it.pool.clone())),
+            timeout_ms: self.drill_timeout_ms.or(before.and_then(|it| it.timeout_ms)),
+            since_ms: before.map_or(given.context.now_ms, |it| it.since_ms),
+        }))
     }
 
     /// Returns a schedule with these settings.
@@ -60,6 +117,11 @@ impl ScheduleSettings {
             keep_weekly: self.keep_weekly.unwrap_or(before.keep_weekly),
             parallel: self.parallel.unwrap_or(before.parallel),
             window_ms: self.window_ms.unwrap_or(before.window_ms),
+            time_zone: self.time_zone.as_ref().unwrap_or(&before.time_zone).clone(),
+            every_ms: self.every_ms.or(before.every_ms).filter(|ms| *ms != DAY_MS),
+            keep_last: self.keep_last.or(before.keep_last),
+            remote: Change::apply(&self.remote, &before.remote),
+            drills: self.drills(given, before.drills.as_ref())?,
             ..before.clone()
         };
         if let Some(node) = &self.node {
@@ -74,7 +136,11 @@ impl ScheduleSettings {
         if let Some(tags) = &self.tags {
             after.tags = tags.iter().cloned().collect();
         }
-        if (after.at, &after.node) != (before.at, &before.node) {
+        if let Some(Change::Set(name)) = &self.remote {
+            given.cluster.offsite.writable(name)?;
+        }
+        let timing = |it: &BackupSchedule| (it.at, it.every_ms, it.time_zone.clone(), it.node.clone());
+        if timing(&after) != timing(before) {
             after.since_ms = given.context.now_ms;
         }
         check(&after).map(|()| after)
@@ -83,12 +149,22 @@ impl ScheduleSettings {
 
 fn check(schedule: &BackupSchedule) -> Result<(), Refusal> {
     let BackupSchedule { keep_daily, keep_weekly, parallel, window_ms, .. } = *schedule;
-    let kept = usize::try_from(keep_daily.saturating_add(keep_weekly)).unwrap_or(usize::MAX);
+    if let Some(ms) = schedule.every_ms.filter(|ms| *ms < PERIOD_MS_MIN || !DAY_MS.is_multiple_of(*ms)) {
+        return Err(Refusal::invalid(format!(
+            "the interval must be at least a minute and divide a day, such as 15m or 6h, not {}",
+            text::duration(ms)
+        )));
+    }
+    let is_daily = schedule.keep_last.is_none() && schedule.every_ms.is_none();
+    let last = if is_daily { 0 } else { schedule.retention().last };
+    let kept =
+        usize::try_from(keep_daily.saturating_add(keep_weekly).saturating_add(last)).unwrap_or(usize::MAX);
     Err(Refusal::invalid(if schedule.instances.is_empty() && schedule.tags.is_empty() {
         "it would select nothing: specify --instances or --tags".to_owned()
     } else if !(1..=GENERATIONS_MAX).contains(&kept) {
+        let last = if is_daily { String::new() } else { format!("the last {last}, ") };
         format!(
-            "it must keep from 1 to {GENERATIONS_MAX} generations, not {keep_daily} daily and {keep_weekly} weekly ones"
+            "it must keep from 1 to {GENERATIONS_MAX} generations, not {last}{keep_daily} daily and {keep_weekly} weekly ones"
         )
     } else if !(1..=PARALLEL_MAX).contains(&parallel) {
         format!("the number of parallel jobs must be from 1 to {PARALLEL_MAX}, not {parallel}")

@@ -463,6 +463,7 @@ fn rows_of_snapshots() -> Vec<Row> {
             ..of("OP_INSTANCE_ROLLBACK", "instance-rollback")
         },
         of("OP_INSTANCE_SNAPSHOT_REMOVE", "instance-snapshot-remove"),
+        Row { variables: "", ..of("OP_INSTANCE_RESTORE", "instance-restore") },
     ]
 }
 

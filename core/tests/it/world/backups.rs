@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
-    calls::{BackupCall, BackupImage, Call, Image, NodeCall, Output},
+    calls::{BackupCall, BackupImage, Call, Image, NodeCall, Output, RemoteTask},
     model::Cluster,
     names::{GenerationName, NodeName},
 };
@@ -61,6 +61,10 @@ impl World {
                 output.path = Some(format!("/srv/{directory}"));
             }
             BackupCall::Prune { names, .. } => generations.retain(|name, _| !names.contains(name)),
+            BackupCall::Remote { task: RemoteTask::Upload { name, .. }, .. } => {
+                assert!(generations[name].published)
+            }
+            BackupCall::Remote { .. } | BackupCall::AwaitAgent { .. } | BackupCall::DropLogs { .. } => {}
             BackupCall::Verify { names, .. } => assert!(names.iter().all(|name| generations[name].published)),
         }
         Ok(output)
@@ -72,10 +76,19 @@ impl World {
                 self.read(node, &Image::Disk { disk: disk.clone() })
             }
             BackupImage::Checksums { .. } => Ok("checksums".to_owned()),
-            BackupImage::Layer { .. }
-            | BackupImage::Changes { .. }
+            BackupImage::Layer { name, index, .. } => {
+                let published = self
+                    .backups
+                    .generations
+                    .get(name)
+                    .filter(|it| it.published)
+                    .ok_or("no such generation")?;
+                Ok(published.images[&index.to_string()].clone())
+            }
+            BackupImage::Changes { .. }
             | BackupImage::Baseline { .. }
             | BackupImage::External { .. }
+            | BackupImage::Remote { .. }
             | BackupImage::Dump { .. } => Err(format!("cannot read {image:?}")),
         }
     }

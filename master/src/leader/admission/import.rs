@@ -1,4 +1,4 @@
-//! Reads the manifest of an import from a path, so that the job can lock and check what it describes.
+//! Reads the manifest of an import from a path or a remote, so that the job can lock and check what it describes.
 
 use muster_core::{
     model::{Cluster, backup::manifest},
@@ -8,14 +8,18 @@ use muster_core::{
 use muster_proto::v1;
 use tonic::Status;
 
-use crate::leader::{backups::records, cluster_handle::ClusterHandle};
+use crate::leader::{backups::records, offsite, state::LeaderState};
 
 pub(super) async fn read_source(
-    handle: &ClusterHandle,
+    term: &LeaderState,
     cluster: &Cluster,
     add: &mut InstanceAdd,
 ) -> Result<(), Status> {
     let Some(source) = &mut add.source else { return Ok(()) };
+    if source.remote.is_some() {
+        return offsite::read_backup(term, cluster, source, true).await.map(|()| source.expect_nics(cluster));
+    }
+    let handle = &term.handle;
     records::prepare(handle, cluster, &source.node, &source.export, None).await;
     // The job reports a node that cannot be used.
     let is_usable = cluster.nodes.get(&source.node).is_some_and(|node| !node.offline && !node.hooks_only);

@@ -10,12 +10,14 @@ use tonic::Status;
 use super::{ganeti::Reader, import};
 use crate::leader::{
     backups::records,
-    cluster_handle::ClusterHandle,
     comparison::{Scope, Survey, confirm_now},
+    offsite,
+    state::LeaderState,
 };
 
 /// Answers the operation's inquiry, and updates the records by which it will decide.
-pub(super) async fn complete(handle: &ClusterHandle, cluster: &Cluster, op: &mut Op) -> Result<(), Status> {
+pub(super) async fn complete(term: &LeaderState, cluster: &Cluster, op: &mut Op) -> Result<(), Status> {
+    let handle = &term.handle;
     // The periodic comparison may not have reached its instance yet.
     if op.awaits_confirmation(cluster).is_some() {
         confirm_now(handle).await?;
@@ -29,7 +31,8 @@ pub(super) async fn complete(handle: &ClusterHandle, cluster: &Cluster, op: &mut
         Some(Inquiry::Backups { node, instance, context }) => {
             records::prepare(handle, cluster, node, instance.as_str(), context).await
         }
-        Some(Inquiry::Source(add)) => import::read_source(handle, cluster, add).await?,
+        Some(Inquiry::Source(add)) => import::read_source(term, cluster, add).await?,
+        Some(Inquiry::RemoteBackup(source)) => offsite::read_backup(term, cluster, source, false).await?,
         Some(Inquiry::GanetiCluster { node, found, advice }) => {
             *found = ganeti.configuration(node).await.map_err(|why| refuse(format!("{why}; {advice}")))?;
         }

@@ -17,6 +17,7 @@ mod storage;
 mod stray_guest;
 mod subject;
 
+pub(crate) use self::protocol::check_candidates;
 pub(crate) use self::{
     run::{admit, admit_queued},
     subject::repair,

@@ -129,7 +129,7 @@ pub(super) async fn check_parameters(
 }
 
 /// Refuses a feature of 0.3.0 while a master candidate runs an older release, which would misread its records.
-pub(super) async fn check_candidates(
+pub(crate) async fn check_candidates(
     handle: &ClusterHandle,
     cluster: &Cluster,
     feature: &str,

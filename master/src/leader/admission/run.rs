@@ -29,8 +29,10 @@ pub(crate) async fn admit(term: &LeaderState, op: &mut Op) -> Result<Findings, S
         protocol::check_candidates(handle, &cluster, "users or projects").await?;
     } else if op.properties().adds_iso {
         protocol::check_candidates(handle, &cluster, "ISO images").await?;
+    } else if op.properties().extends_backups {
+        protocol::check_candidates(handle, &cluster, "such backup settings or jobs").await?;
     }
-    inquiry::complete(handle, &cluster, op).await?;
+    inquiry::complete(term, &cluster, op).await?;
     let (cluster, known) = (handle.cluster()?, term.hosts());
     let subject = Subject::new(term, &cluster, &known, op);
     // Each child is admitted again in its turn. A parent that does not wait for their results is refused

@@ -46,9 +46,9 @@ impl BackupStatus {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Failure {
-    pub(super) error: String,
-    pub(super) backoff: Backoff,
+pub(crate) struct Failure {
+    pub(crate) error: String,
+    pub(crate) backoff: Backoff,
 }
 
 pub(super) struct Observed<'a> {

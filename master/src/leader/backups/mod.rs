@@ -10,7 +10,7 @@ mod reconciler;
 pub(crate) mod records;
 
 pub(crate) use self::{
-    decide::BackupStatus,
+    decide::{BackupStatus, Failure},
     inventory::{Inventory, inventory},
     reconciler::{Scheduler, keep},
 };

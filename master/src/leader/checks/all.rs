@@ -21,6 +21,7 @@ use super::{
     host_failures::host_failure_findings,
     instances::instance_findings,
     nodes::node_findings,
+    offsite::offsite_findings,
     recovery::{restart_advice, watcher_findings},
     tasks::task_findings,
 };
@@ -39,6 +40,7 @@ pub(crate) fn check(
     watcher_findings(cluster, term.watcher.paused_for(), &mut findings);
     host_failure_findings(term, cluster, &mut findings);
     backup_findings(term, cluster, &mut findings);
+    offsite_findings(term, cluster, &mut findings);
     backlog_findings(&term.handle.view.backlog(), wall_clock_ms(), &mut findings);
     findings.all.extend(term.notifier.findings(cluster));
     for node in cluster.nodes.values().filter(|node| node.offline && node.mode().is_none()) {

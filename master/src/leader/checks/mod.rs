@@ -28,6 +28,7 @@ mod host_failures;
 mod instances;
 mod mirrors;
 mod nodes;
+mod offsite;
 mod pools;
 mod recovery;
 mod tasks;

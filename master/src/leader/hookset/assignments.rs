@@ -190,7 +190,7 @@ impl HookSets {
     ///
     /// # Errors
     /// When a file is in neither place.
-    pub(super) fn offer(&self, digest: Digest) -> Result<SetOffer, HookStoreError> {
+    pub(crate) fn offer(&self, digest: Digest) -> Result<SetOffer, HookStoreError> {
         let set = match self.store.list(&digest) {
             Ok(set) if self.store.lacking(&set).is_empty() => set,
             Ok(_) | Err(HookStoreError::Missing { .. }) => self.fetch(&digest)?,

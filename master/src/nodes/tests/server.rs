@@ -446,6 +446,14 @@ impl HookService for TestNode {
     }
 }
 
+macro_rules! unimplemented_methods {
+    ($($name:ident($request:ident) -> $response:ident;)+) => {$(
+        async fn $name(&self, _: Request<v1::$request>) -> Result<Response<v1::$response>, Status> {
+            Err(Status::unimplemented(stringify!($name)))
+        }
+    )+};
+}
+
 impl NodeService for TestNode {
     type ExecuteStream = Answers<v1::ExecuteEvent>;
     type ReadImageStream = Answers<v1::ImageChunk>;
@@ -516,46 +524,17 @@ impl NodeService for TestNode {
         Err(Status::unimplemented("not part of these tests"))
     }
 
-    async fn read_guest_log(
-        &self,
-        _: Request<v1::ReadGuestLogRequest>,
-    ) -> Result<Response<v1::GuestLog>, Status> {
-        Err(Status::unimplemented("not part of these tests"))
-    }
-
-    async fn grant_permits(
-        &self,
-        _: Request<v1::GrantPermitsRequest>,
-    ) -> Result<Response<v1::GrantPermitsResponse>, Status> {
-        Err(Status::unimplemented("grant_permits"))
-    }
-
-    async fn probe_host(
-        &self,
-        _: Request<v1::ProbeHostRequest>,
-    ) -> Result<Response<v1::ProbeHostResponse>, Status> {
-        Err(Status::unimplemented("probe_host"))
-    }
-
-    async fn read_ganeti(
-        &self,
-        _: Request<v1::ReadGanetiRequest>,
-    ) -> Result<Response<v1::ReadGanetiResponse>, Status> {
-        Err(Status::unimplemented("no Ganeti"))
-    }
-
-    async fn list_backups(
-        &self,
-        _: Request<v1::ListBackupsRequest>,
-    ) -> Result<Response<v1::ListBackupsResponse>, Status> {
-        Err(Status::unimplemented("no backups"))
-    }
-
-    async fn read_manifest(
-        &self,
-        _: Request<v1::ReadManifestRequest>,
-    ) -> Result<Response<v1::ReadManifestResponse>, Status> {
-        Err(Status::unimplemented("no manifests"))
+    unimplemented_methods! {
+        read_guest_log(ReadGuestLogRequest) -> GuestLog;
+        grant_permits(GrantPermitsRequest) -> GrantPermitsResponse;
+        probe_host(ProbeHostRequest) -> ProbeHostResponse;
+        read_ganeti(ReadGanetiRequest) -> ReadGanetiResponse;
+        list_backups(ListBackupsRequest) -> ListBackupsResponse;
+        read_manifest(ReadManifestRequest) -> ReadManifestResponse;
+        query_remote(QueryRemoteRequest) -> QueryRemoteResponse;
+        stage_configuration(StageConfigurationRequest) -> StageConfigurationResponse;
+        query_pool(QueryPoolRequest) -> PoolReport;
+        ask_agents(AskAgentsRequest) -> AskAgentsResponse;
     }
 
     async fn list_labels(
@@ -563,17 +542,6 @@ impl NodeService for TestNode {
         _: Request<v1::ListLabelsRequest>,
     ) -> Result<Response<v1::ListLabelsResponse>, Status> {
         Ok(Response::new(v1::ListLabelsResponse::default()))
-    }
-
-    async fn query_pool(&self, _: Request<v1::QueryPoolRequest>) -> Result<Response<v1::PoolReport>, Status> {
-        Err(Status::unimplemented("query_pool"))
-    }
-
-    async fn ask_agents(
-        &self,
-        _: Request<v1::AskAgentsRequest>,
-    ) -> Result<Response<v1::AskAgentsResponse>, Status> {
-        Err(Status::unimplemented("not part of these tests"))
     }
 
     async fn console(

@@ -10,6 +10,7 @@
 //! - `record`: the stored record and its parsed form.
 //! - `manager`: [`KeyManager`], which loads the record and stores changes to it.
 //! - `rotation`: replacement of the master key and of the CA.
+//! - `remotes`: the keys and credentials of backup remotes.
 //! - `export`: export of the keys for an admin.
 //! - `error`: [`KeyError`].
 
@@ -17,6 +18,7 @@ mod error;
 mod export;
 mod manager;
 mod record;
+mod remotes;
 mod rotation;
 
 #[cfg(test)]

@@ -37,6 +37,8 @@ pub(crate) struct ClusterKeys {
     pub(super) left: BTreeSet<NodeName>,
     /// Whether an admin has saved them in a file.
     pub(super) saved: Saved,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) remotes: BTreeMap<Uuid, super::remotes::StoredSecrets>,
 }
 
 /// The master candidates, by the uuids of their nodes.
@@ -98,6 +100,7 @@ impl ClusterKeys {
             candidates: BTreeMap::new(),
             left: BTreeSet::new(),
             saved: Saved::Never,
+            remotes: BTreeMap::new(),
         })
     }
 

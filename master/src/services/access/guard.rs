@@ -47,7 +47,8 @@ fn recorded(path: &str) -> Recorded {
         ("Submit", _) => Recorded::Failures,
         ("Login" | "Logout" | "ReportLogin", _) => Recorded::All,
         (
-            "ListPending" | "CheckImageName" | "SearchAudit" | "ListTargets" | "PlanChange" | "PlanOvfImport",
+            "ListPending" | "CheckImageName" | "SearchAudit" | "ListTargets" | "ListRemoteBackups"
+            | "PlanChange" | "PlanOvfImport",
             _,
         )
         | (_, None | Some(Need::Cluster(ClientRole::Reader) | Need::Somewhere(ClientRole::Reader))) => {

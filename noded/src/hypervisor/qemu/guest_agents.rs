@@ -39,6 +39,10 @@ pub(super) async fn check_port(guest: &Guest, limit: Duration) -> Option<Result<
 }
 
 impl GuestAgents for Guests {
+    fn socket(&self, instance: Uuid) -> Option<std::path::PathBuf> {
+        Some(self.get(instance)?.files.agent.clone())
+    }
+
     fn interfaces(&self, instance: Uuid) -> BoxFuture<'_, Option<Result<Vec<GuestInterface>, AgentError>>> {
         Box::pin(async move {
             let started = Instant::now();

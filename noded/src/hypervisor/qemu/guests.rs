@@ -122,6 +122,10 @@ impl Guests {
 }
 
 impl Logs for Guests {
+    fn remove(&self, instance: Uuid) -> Result<(), muster_host::FileError> {
+        self.logs.remove(instance)
+    }
+
     fn log(&self, instance: Uuid) -> Result<GuestLog, FileError> {
         self.logs.read(instance, &self.files(instance))
     }

@@ -76,7 +76,9 @@ fn import_source(wire: v1::ImportSource) -> Result<ImportSource, WireError> {
     let export = match fields::uuid("source.export", &wire.export) {
         // One spelling, so that locks on it meet.
         Ok(uuid) => uuid.to_string(),
-        Err(_) if wire.export.starts_with('/') => FilePath::read("source.export", wire.export)?.into(),
+        Err(_) if wire.export.starts_with('/') && wire.remote.is_none() => {
+            FilePath::read("source.export", wire.export)?.into()
+        }
         Err(_) => fields::instance("source.export", &wire.export)?.into(),
     };
     let omitted = Omitted { network: wire.omit_network, ip: wire.omit_ip, tags: wire.omit_tags };
@@ -84,6 +86,7 @@ fn import_source(wire: v1::ImportSource) -> Result<ImportSource, WireError> {
         omitted,
         generation: wire.generation,
         raw: wire.raw,
+        remote: Field::read("source.remote", wire.remote)?,
         ..ImportSource::new(node, export)
     })
 }
@@ -185,6 +188,7 @@ impl Message for InstanceAdd {
                 export: source.export,
                 generation: source.generation,
                 raw: source.raw,
+                remote: source.remote.write(),
                 omit_network: source.omitted.network,
                 omit_ip: source.omitted.ip,
                 omit_tags: source.omitted.tags,

@@ -54,6 +54,7 @@ impl Holdings {
                 (output.path, output.stored_bytes) = (Some(format!("/srv/{directory}")), Some(1));
             }
             BackupCall::Prune { names, .. } => names.iter().for_each(|name| self.prune(name)),
+            BackupCall::Remote { .. } | BackupCall::AwaitAgent { .. } | BackupCall::DropLogs { .. } => {}
             BackupCall::Verify { names, .. } => {
                 names.iter().try_for_each(|it| self.restored(it, 0).map(drop))?
             }
@@ -104,9 +105,10 @@ impl Holdings {
                     self.captures.get(instance).and_then(|it| it.0.get(&disk.name)).ok_or(NO_CAPTURE)?;
                 Ok((content != baseline || *parent_mib == Some(0)).then_some(*content))
             }
-            BackupImage::Baseline { .. } | BackupImage::External { .. } | BackupImage::Dump { .. } => {
-                Err(format!("cannot read {image:?}"))
-            }
+            BackupImage::Baseline { .. }
+            | BackupImage::External { .. }
+            | BackupImage::Remote { .. }
+            | BackupImage::Dump { .. } => Err(format!("cannot read {image:?}")),
         }
     }
 
@@ -123,6 +125,7 @@ impl Holdings {
             BackupImage::Checksums { .. }
             | BackupImage::Changes { .. }
             | BackupImage::External { .. }
+            | BackupImage::Remote { .. }
             | BackupImage::Dump { .. } => {
                 return Err(format!("cannot write {image:?}"));
             }

@@ -21,6 +21,7 @@ pub(crate) const ALL: &[&Action] = &[
     &BACK_UP,
     &RESTORE,
     &VERIFY,
+    &DRILL,
     &REMOVE,
     &ADD_SCHEDULE,
     &EDIT_SCHEDULE,
@@ -32,7 +33,8 @@ const STORE: Field = required("node", "Node that stores the backups", "", Kind::
 const STORED_ON: Field = required("node", "Stored on", "", Kind::Fixed);
 const GENERATION: Field = optional("generation", "Generation", "", Kind::Fixed);
 const SCHEDULE: Field = required("name", "Schedule", "", Kind::Fixed);
-const AT: Field = optional("at", "Time (UTC)", "By default 02:00", Kind::Text);
+const AT: Field = optional("at", "Time", "By default 02:00", Kind::Text);
+const ZONE: Field = optional("time_zone", "Time zone", "Such as Europe/Berlin; by default UTC", Kind::Text);
 const INSTANCES: Field = optional("instances", "Instances", "Separated by spaces", Kind::Text);
 const TAGS: Field =
     optional("tags", "Tags", "Also backs up every instance that has one of these", Kind::Text);
@@ -44,6 +46,7 @@ fn schedule(form: &PageRequest) -> Result<v1::ScheduleSettings, Refusal> {
     Ok(v1::ScheduleSettings {
         node: form.text("node"),
         at: form.text("at"),
+        time_zone: form.text("time_zone"),
         instances: list("instances"),
         tags: list("tags"),
         keep_daily: form.number("keep_daily")?,
@@ -195,6 +198,20 @@ pub(crate) const VERIFY: Action = Action {
     },
 };
 
+pub(crate) const DRILL: Action = Action {
+    scope: Scope::Object(Tab::BACKUPS),
+    name: "drill",
+    title: "Restore drill",
+    about: "Boots the backup in a temporary instance without a network, and removes that again.",
+    is_harsh: false,
+    row: &ops::BackupDrill::ROW,
+    fields: &[required("export", "Backup", "", Kind::Hidden), STORED_ON, GENERATION],
+    operation: |instance, form| {
+        let backup = Some(v1::BackupChoice { id: form.text("export"), ..Default::default() });
+        Ok(Operation::BackupDrill(v1::BackupDrill { instance, backup, ..Default::default() }))
+    },
+};
+
 pub(crate) const REMOVE: Action = Action {
     scope: Scope::Object(Tab::BACKUPS),
     name: "remove",
@@ -221,7 +238,7 @@ pub(crate) const ADD_SCHEDULE: Action = Action {
     about: "Backs up instances once a day, while they run.",
     is_harsh: false,
     row: &ops::ScheduleAdd::ROW,
-    fields: &[required("name", "Name", "", Kind::Text), STORE, AT, INSTANCES, TAGS, DAILY, WEEKLY],
+    fields: &[required("name", "Name", "", Kind::Text), STORE, AT, ZONE, INSTANCES, TAGS, DAILY, WEEKLY],
     operation: |_, form| {
         Ok(Operation::ScheduleAdd(v1::ScheduleAdd {
             name: form.value("name").to_owned(),
@@ -237,7 +254,7 @@ pub(crate) const EDIT_SCHEDULE: Action = Action {
     about: "If you keep fewer backups, the next run deletes the others.",
     is_harsh: false,
     row: &ops::ScheduleModify::ROW,
-    fields: &[SCHEDULE, STORE, AT, INSTANCES, TAGS, DAILY, WEEKLY],
+    fields: &[SCHEDULE, STORE, AT, ZONE, INSTANCES, TAGS, DAILY, WEEKLY],
     operation: |_, form| {
         Ok(Operation::ScheduleModify(v1::ScheduleModify {
             name: form.value("name").to_owned(),

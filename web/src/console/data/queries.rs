@@ -12,8 +12,8 @@ use muster_proto::{
         FindJobsRequest, GetClusterRequest, GetJobRequest, GroupInfo, InstanceInfo, Job, JobStatus,
         ListAccessRequest, ListAccessResponse, ListExportsRequest, ListGroupsRequest, ListInstancesRequest,
         ListJobsRequest, ListNetworksRequest, ListNodesRequest, ListProjectsRequest, ListSchedulesRequest,
-        NetworkInfo, NodeInfo, ProjectInfo, ScheduleInfo, SearchAuditRequest, SearchAuditResponse,
-        SummarizeRequest,
+        NetworkInfo, NodeInfo, OffsiteStatus, ProjectInfo, ScheduleInfo, SearchAuditRequest,
+        SearchAuditResponse, SummarizeRequest,
     },
 };
 use tonic::{Code, Response, Status};
@@ -251,6 +251,13 @@ impl Source {
         exports.retain(|export| instance.is_none_or(|name| export.instance == name));
         exports.sort_by_key(|export| std::cmp::Reverse(export.created_ms));
         Ok(exports)
+    }
+
+    pub(crate) async fn offsite(&self) -> Result<OffsiteStatus, Refusal> {
+        if self.rights.roles.is_confined() {
+            return Ok(OffsiteStatus::default());
+        }
+        Ok(ask(&self.master, async |master| crate::metrics::offsite::status(master.clone()).await).await?)
     }
 
     pub(crate) async fn schedules(&self) -> Result<Vec<ScheduleInfo>, Refusal> {

@@ -7,12 +7,14 @@ use muster_client::{
     fields::byte_count,
     words::text::{counted, size},
 };
-use muster_proto::v1::{ExportInfo, InstanceInfo, ScheduleInfo, ScheduledBackup, TextList};
+use muster_proto::v1::{ExportInfo, InstanceInfo, OffsiteStatus, ScheduleInfo, ScheduledBackup, TextList};
 
 use crate::{
     answer::Refusal,
     console::{
-        actions::backups::{ADD_SCHEDULE, BACK_UP, EDIT_SCHEDULE, REMOVE, REMOVE_SCHEDULE, RESTORE, VERIFY},
+        actions::backups::{
+            ADD_SCHEDULE, BACK_UP, DRILL, EDIT_SCHEDULE, REMOVE, REMOVE_SCHEDULE, RESTORE, VERIFY,
+        },
         request::PageRequest,
         ui::{
             Column, List, Order, Page, Severity, Tab, badge, link, message, moment, name, section, table,
@@ -23,6 +25,8 @@ use crate::{
 
 /// The search word for instances without a backup.
 const UNPROTECTED: &str = "unprotected";
+/// The outage of a remote fails the uploads of all instances.
+const FAILED_ROWS_MAX: usize = 20;
 
 /// The backup state of one instance, which may be gone.
 #[derive(Default)]
@@ -32,6 +36,8 @@ struct State<'a> {
     scheduled: Option<&'a ScheduledBackup>,
     /// Whether it has disks, and no backup of them.
     is_unprotected: bool,
+    uploaded_ms: Option<u64>,
+    proven_ms: Option<u64>,
 }
 
 impl State<'_> {
@@ -93,21 +99,18 @@ fn states<'a>(
     for instance in instances.iter().filter(|it| !it.disks.is_empty() && !protected.contains(&it.name)) {
         states.entry(&instance.name).or_default().is_unprotected = true;
     }
+    for instance in instances {
+        if let Some(state) = states.get_mut(&instance.name) {
+            (state.uploaded_ms, state.proven_ms) = (instance.uploaded_ms, instance.proven_ms);
+        }
+    }
     let mut states = Vec::from_iter(states);
     states.sort_by_key(|(_, state)| (state.severity() != Severity::Bad, !state.is_unprotected));
     states
 }
 
-pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
-    let data = &visit.data;
-    let (schedules, exports, instances) =
-        tokio::try_join!(data.schedules(), data.backups(None), data.instances())?;
-    let states = states(&instances, &exports, &schedules);
-    let unprotected = states.iter().filter(|(_, it)| it.is_unprotected).count();
-    let warning = html! {
-        @if unprotected > 0 { a href={ "?q=" (UNPROTECTED) } { (badge(Severity::Warning, &format!("{} without a backup", counted(unprotected, "instance")))) } }
-    };
-    let mut columns: Vec<Column<(&String, State<'_>)>> = vec![
+fn columns<'a>() -> Vec<Column<(&'a String, State<'a>)>> {
+    vec![
         Column::new("name", "Instance", |(name, _)| link("backups", name), |(name, _)| Order::text(name)),
         Column::new(
             "status",
@@ -122,8 +125,32 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
             |(_, it)| Order::number(it.newest.map_or(0, |it| it.created_ms)),
         ),
         Column::new("node", "Stored on", |(_, it)| name(it.node()), |(_, it)| Order::text(it.node())),
+        Column::new(
+            "uploaded",
+            "Off-site",
+            |(_, it)| it.uploaded_ms.map(moment).unwrap_or_default(),
+            |(_, it)| Order::number(it.uploaded_ms.unwrap_or(0)),
+        ),
+        Column::new(
+            "proven",
+            "Proven restore",
+            |(_, it)| it.proven_ms.map(moment).unwrap_or_default(),
+            |(_, it)| Order::number(it.proven_ms.unwrap_or(0)),
+        ),
         Column::new("detail", "Details", |(_, it)| message(it.detail()), |(_, it)| Order::text(it.detail())),
-    ];
+    ]
+}
+
+pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
+    let data = &visit.data;
+    let (schedules, exports, instances, offsite) =
+        tokio::try_join!(data.schedules(), data.backups(None), data.instances(), data.offsite())?;
+    let states = states(&instances, &exports, &schedules);
+    let unprotected = states.iter().filter(|(_, it)| it.is_unprotected).count();
+    let warning = html! {
+        @if unprotected > 0 { a href={ "?q=" (UNPROTECTED) } { (badge(Severity::Warning, &format!("{} without a backup", counted(unprotected, "instance")))) } }
+    };
+    let mut columns = columns();
     // Schedules belong to the cluster.
     let is_confined = visit.roles().is_confined();
     columns.retain(|column| !is_confined || !["status", "detail"].contains(&column.name));
@@ -147,10 +174,47 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
             "schedules",
             html! { (section("Schedules", ADD_SCHEDULE.button(visit, ""), schedules)) (ADD_SCHEDULE.admin_note(visit)) },
         ),
+        ("remotes", remotes(&offsite)),
         ("rows", section("Instances", html! {}, list.render(visit, &states, back_up))),
     ];
     parts.retain(|(id, _)| *id != "schedules" || !is_confined);
     Ok(Page::live("Backups", Tab::BACKUPS, parts))
+}
+
+/// Shows the remotes, and the uploads and drills that need attention.
+fn remotes(offsite: &OffsiteStatus) -> Markup {
+    let remotes = offsite.remotes.iter().filter_map(|remote| {
+        let it = remote.settings.as_ref()?;
+        let keeps = match it.append_only() {
+            true => "everything".to_owned(),
+            false => format!(
+                "{} last, {} daily, {} weekly, {} monthly",
+                it.keep_last(),
+                it.keep_daily(),
+                it.keep_weekly(),
+                it.keep_monthly()
+            ),
+        };
+        let keeps = if it.read_only() { badge(Severity::Warning, "read-only") } else { name(keeps) };
+        Some([name(&remote.name), message(it.location()), link("nodes", it.node()), keeps])
+    });
+    let failed =
+        Vec::from_iter(offsite.tasks.iter().filter(|it| ["failed", "missed"].contains(&it.status.as_str())));
+    let rows = failed.iter().take(FAILED_ROWS_MAX).map(|it| {
+        [
+            name(&it.kind),
+            name(it.instance()),
+            name(it.remote()),
+            badge(Severity::Bad, &it.status),
+            message(&it.detail),
+        ]
+    });
+    html! {
+        @if !offsite.remotes.is_empty() { (section("Remotes", html! {}, table(["Remote", "Location", "Node", "Keeps"], remotes))) }
+        @if !failed.is_empty() {
+            (section("Failed or overdue", name(counted(failed.len(), "task")), table(["Task", "Instance", "Remote", "Status", "Details"], rows)))
+        }
+    }
 }
 
 fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Markup; 6]> {
@@ -158,10 +222,12 @@ fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Markup; 6]>
     let joined = |list: &Option<TextList>| list.as_ref().map(|it| it.items.join(" ")).unwrap_or_default();
     let (tags, daily, weekly) =
         (joined(&settings.tags), settings.keep_daily().to_string(), settings.keep_weekly().to_string());
+    let last = settings.keep_last.filter(|it| *it > 1).map(|it| format!("{it} last, ")).unwrap_or_default();
     let values = [
         ("name", schedule.name.as_str()),
         ("node", settings.node()),
         ("at", settings.at()),
+        ("time_zone", settings.time_zone()),
         ("instances", &joined(&settings.instances)),
         ("tags", &tags),
         ("keep_daily", &daily),
@@ -170,8 +236,8 @@ fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Markup; 6]>
     Some([
         name(&schedule.name),
         html! { span .name { (counted(schedule.backups.len(), "instance")) @if !tags.is_empty() { " (tags: " (tags) ")" } } },
-        link("nodes", settings.node()),
-        name(format!("{daily} daily, {weekly} weekly")),
+        html! { (link("nodes", settings.node())) @if let Some(remote) = &settings.remote { " and remote " (remote) } },
+        name(format!("{last}{daily} daily, {weekly} weekly")),
         moment(schedule.next_ms),
         html! { (EDIT_SCHEDULE.button_with(visit, "", "Edit", &values)) (REMOVE_SCHEDULE.button_with(visit, "", "Remove", &values[..1])) },
     ])
@@ -217,6 +283,7 @@ pub(super) fn rows<'a>(visit: &PageRequest, exports: impl Iterator<Item = &'a Ex
         };
         let buttons = html! {
             @for (action, label) in [(RESTORE, "Restore"), (VERIFY, "Verify"), (REMOVE, "Remove")] { (action.button_with(visit, &it.instance, label, &which)) }
+            @if let Some(owner) = it.owner.as_ref().filter(|_| it.generation.is_some()) { (DRILL.button_with(visit, owner, "Drill", &which)) }
         };
         [name(kind), taken(it), link("nodes", &it.node), name(size(it.size_mib)), name(stored), consistency(&it.consistency), buttons]
     });

@@ -37,9 +37,13 @@ fn by_code(code: VerifyCode) -> Fix {
         Code::NodeOffline => Fix::Run(&nodes::ONLINE),
         Code::NodeUnreachable => Fix::Run(&nodes::OFFLINE),
         Code::InstancePlacement | Code::NodeCpu | Code::NodeMemory | Code::NodeNPlusOne => Fix::Balance,
-        Code::BackupNode | Code::BackupOwner | Code::ClusterBackup | Code::NodeExport => {
-            Fix::Open(Tab::BACKUPS)
-        }
+        Code::BackupNode
+        | Code::BackupOwner
+        | Code::ClusterBackup
+        | Code::NodeExport
+        | Code::ClusterRemote
+        | Code::InstanceDrill
+        | Code::InstanceUpload => Fix::Open(Tab::BACKUPS),
         Code::ClusterImage => Fix::Open(Tab::IMAGES),
         Code::ClusterRecovery | Code::ClusterRoll | Code::ClusterWatcher | Code::NodeRecovery => {
             Fix::Open(Tab::MAINTENANCE)

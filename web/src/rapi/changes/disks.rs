@@ -141,6 +141,7 @@ pub(super) fn export(name: &str, params: &mut Params) -> Result<Operation, Refus
         incremental: false,
         keep: None,
         schedule: None,
+        remote: None,
         instance: name.to_owned(),
         node: params.required_text("destination")?,
         no_shutdown: params.flag("shutdown")? == Some(false),

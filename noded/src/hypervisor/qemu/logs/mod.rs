@@ -107,6 +107,11 @@ impl LogArchive {
         self.prune()
     }
 
+    pub(super) fn remove(&self, instance: Uuid) -> Result<(), FileError> {
+        let _in_use = lock(&self.in_use);
+        remove_dir(&self.folder.join(instance.to_string()))
+    }
+
     /// Reads a guest's archived runs, followed by its current one.
     pub(super) fn read(&self, instance: Uuid, files: &GuestFiles) -> Result<GuestLog, FileError> {
         let _in_use = lock(&self.in_use);

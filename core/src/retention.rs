@@ -2,32 +2,38 @@
 
 use std::collections::BTreeSet;
 
-use super::DAY_MS;
+use serde::{Deserialize, Serialize};
+
+use crate::time_zone::{DAY_MS, TimeZone};
 
 /// 1 January 1970 was so many days after a Monday.
 const EPOCH_WEEKDAY: u64 = 3;
 
 /// A retention policy. A generation stays if any rule keeps it, and the newest always stays.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
     pub last: u32,
     /// The number of days whose last generation stays. Days without one do not count, so an outage prunes nothing.
     pub daily: u32,
     /// The same for weeks, which start on Monday.
     pub weekly: u32,
+    pub monthly: u32,
 }
 
 impl Retention {
     /// Returns the positions of the generations to keep, given their times from the newest.
-    pub fn kept(self, times_ms: &[u64]) -> BTreeSet<usize> {
-        let firsts = |count: u32, period: fn(u64) -> u64| {
+    pub fn kept(self, times_ms: &[u64], zone: &TimeZone) -> BTreeSet<usize> {
+        let day = |ms| zone.local_ms(ms) / DAY_MS;
+        let mut kept = BTreeSet::from_iter((0..times_ms.len()).zip(0..self.last.max(1)).map(|it| it.0));
+        let mut keep = |count: u32, period: &dyn Fn(u64) -> u64| {
             let mut seen = BTreeSet::new();
-            let firsts = times_ms.iter().enumerate().filter(move |(_, ms)| seen.insert(period(*ms / DAY_MS)));
-            firsts.map(|(index, _)| index).zip(0..count)
+            let firsts = (0..times_ms.len()).filter(|index| seen.insert(period(times_ms[*index])));
+            kept.extend(firsts.zip(0..count).map(|it| it.0));
         };
-        let last = (0..times_ms.len()).zip(0..self.last.max(1));
-        let weekly = firsts(self.weekly, |day| (day + EPOCH_WEEKDAY) / 7);
-        last.chain(firsts(self.daily, |day| day)).chain(weekly).map(|(index, _)| index).collect()
+        keep(self.daily, &day);
+        keep(self.weekly, &|ms| (day(ms) + EPOCH_WEEKDAY) / 7);
+        keep(self.monthly, &|ms| zone.month(ms));
+        kept
     }
 }
 
@@ -40,19 +46,30 @@ mod tests {
         let mut times = Vec::new();
         for day in days {
             times.insert(0, day * DAY_MS + 7_200_000);
-            times = retention.kept(&times).into_iter().map(|index| times[index]).collect();
+            times =
+                retention.kept(&times, &TimeZone::default()).into_iter().map(|index| times[index]).collect();
         }
         times.into_iter().map(|ms| ms / DAY_MS).collect()
     }
 
     #[test]
     fn nightly_pruning_leaves_the_last_days_and_sundays() {
-        let policy = Retention { last: 0, daily: 3, weekly: 4 };
+        let policy = Retention { last: 0, daily: 3, weekly: 4, monthly: 0 };
         // Day 3 was a Sunday.
         assert_eq!(survivors(policy, 0..=70), [70, 69, 68, 66, 59, 52]);
         assert_eq!(survivors(policy, [1, 2, 500]), [500, 2, 1]);
         assert_eq!(survivors(policy, [1, 2, 2, 2, 2]), [2, 1]);
         assert_eq!(survivors(Retention { last: 2, ..Retention::default() }, [1, 2, 2]), [2, 2]);
         assert_eq!(survivors(Retention::default(), 0..5), [4]);
+        assert_eq!(survivors(Retention { monthly: 3, ..Retention::default() }, 0..100), [99, 89, 58]);
+    }
+
+    #[test]
+    fn a_day_ends_at_local_midnight() {
+        let hours = [26, 23, 14].map(|hour| hour * 3_600_000);
+        let kept = |zone| {
+            Retention { daily: 2, ..Retention::default() }.kept(&hours, &TimeZone::parse(zone).unwrap())
+        };
+        assert_eq!((kept("UTC"), kept("Asia/Tokyo")), ([0, 1].into(), [0, 2].into()));
     }
 }

@@ -1,0 +1,124 @@
+//! Implementation of `gnt-backup remote` and `gnt-backup status`.
+
+use muster_client::{Master, answer};
+use muster_core::{
+    names::{NodeName, RemoteName},
+    offsite::Location,
+    ops::{RemoteAdd, RemoteCheck, RemoteModify, RemotePrune, RemoteRemove, RemoteSave, RemoteSettings},
+};
+use muster_proto::v1::{GetOffsiteStatusRequest, ListRemoteBackupsRequest, OffsiteStatus};
+use uuid::Uuid;
+
+use super::{
+    operation::{self, OperationBatch},
+    remote_secrets,
+};
+use crate::{
+    args::{ConnectionFlags, ListFlags, remote::RemoteVerb},
+    exit::Failure,
+    output::{fields::select, note, print, remotes as render},
+};
+
+async fn fetch(connection: &ConnectionFlags) -> Result<OffsiteStatus, Failure> {
+    Ok(answer(Master::connect(connection).await?.offsite().get_offsite_status(GetOffsiteStatusRequest {}))
+        .await?)
+}
+
+pub(super) async fn status(connection: &ConnectionFlags, flags: &ListFlags) -> Result<(), Failure> {
+    print(&select(render::TASK_FIELDS, render::TASK_DEFAULT, flags)?.render(&fetch(connection).await?.tasks)?)
+}
+
+pub(super) async fn node_of(connection: &ConnectionFlags, name: &RemoteName) -> Result<NodeName, Failure> {
+    let found = fetch(connection).await?.remotes.into_iter().find(|it| it.name == name.as_str());
+    found
+        .and_then(|it| NodeName::parse(it.settings?.node()).ok())
+        .ok_or_else(|| Failure::Refused(format!("there is no remote {name}; see gnt-backup remote list")))
+}
+
+/// Parses a location. Clap would quote a wrong one, with any password in it.
+fn parse(location: &str) -> Result<Location, Failure> {
+    Location::parse(location)
+        .ok_or_else(|| Failure::Usage(format!("invalid location: {}", Location::EXPECTED)))
+}
+
+pub(super) async fn run(connection: &ConnectionFlags, verb: RemoteVerb) -> Result<(), Failure> {
+    let (mut secrets_id, mut success) = (None, None);
+    match &verb {
+        RemoteVerb::List(flags) => {
+            return print(
+                &select(render::FIELDS, render::DEFAULT, flags)?.render(&fetch(connection).await?.remotes)?,
+            );
+        }
+        RemoteVerb::Backups { name, instance, list } => {
+            let selection = select(render::BACKUP_FIELDS, render::BACKUP_DEFAULT, list)?;
+            let request = ListRemoteBackupsRequest {
+                remote: name.to_string(),
+                instance: instance.clone().map(Into::into),
+            };
+            let listed =
+                answer(Master::connect(connection).await?.offsite().list_remote_backups(request)).await?;
+            if listed.unknown > 0 {
+                note(&format!("Snapshots of a newer release are left out: {}", listed.unknown));
+            }
+            return print(&selection.render(&listed.backups)?);
+        }
+        RemoteVerb::Add { name, location, new_key, flags, operation } => {
+            let secrets = remote_secrets::for_new(flags, &parse(location)?, new_key.as_deref(), operation)?;
+            secrets_id = remote_secrets::store(connection, name, secrets, operation).await?;
+        }
+        RemoteVerb::Modify { name, flags, operation, .. } => {
+            secrets_id =
+                remote_secrets::store(connection, name, remote_secrets::read(flags)?, operation).await?;
+        }
+        RemoteVerb::Check { name, operation, .. } => {
+            success = (!operation.submit && !operation.dry_run).then(|| format!("{name}: no damage found"));
+        }
+        RemoteVerb::TakeOver { .. }
+        | RemoteVerb::Remove { .. }
+        | RemoteVerb::Prune { .. }
+        | RemoteVerb::SaveConfig { .. } => {}
+    }
+    operation::carry_out(connection, asked(verb, secrets_id)?.expect("the lists have returned")).await?;
+    success.iter().for_each(|text| note(text));
+    Ok(())
+}
+
+/// Returns the operation that a verb asks for; `None` for one that shows something.
+pub(super) fn asked(verb: RemoteVerb, secrets_id: Option<Uuid>) -> Result<Option<OperationBatch>, Failure> {
+    Ok(Some(match verb {
+        RemoteVerb::Add { name, location, new_key, flags, operation } => {
+            let (location, secrets_id) = (Some(parse(&location)?), secrets_id.or(Some(Uuid::nil())));
+            let settings = RemoteSettings { location, secrets_id, ..flags.settings() };
+            OperationBatch::one(RemoteAdd { name, create: new_key.is_some(), settings }, operation)
+        }
+        RemoteVerb::Modify { name, location, read_only, flags, operation } => {
+            let (location, read_only) =
+                (location.as_deref().map(parse).transpose()?, read_only.then_some(true));
+            let settings = RemoteSettings { location, secrets_id, read_only, ..flags.settings() };
+            OperationBatch::one(RemoteModify { name, settings }, operation)
+        }
+        RemoteVerb::TakeOver { name, force, operation } => {
+            let question = format!(
+                "This cluster will upload to and prune remote {name}. If it was restored, the original must be gone."
+            );
+            let settings = RemoteSettings { read_only: Some(false), ..RemoteSettings::default() };
+            OperationBatch::one(RemoteModify { name, settings }, operation).after(question, force)
+        }
+        RemoteVerb::Remove { name, force, operation } => {
+            let question = format!(
+                "This forgets remote {name}. Only your own copy of its key can then open its backups."
+            );
+            OperationBatch::one(RemoteRemove { name }, operation).after(question, force)
+        }
+        RemoteVerb::Check { name, read_data, operation } => {
+            OperationBatch::one(RemoteCheck { name, read_data }, operation)
+        }
+        RemoteVerb::Prune { name, forget, force, operation } => {
+            let (question, force) =
+                (format!("This deletes those backups from remote {name}."), force || forget.is_empty());
+            OperationBatch::one(RemotePrune { name, forget }, operation).after(question, force)
+        }
+        RemoteVerb::SaveConfig { name, operation } => OperationBatch::one(RemoteSave { name }, operation),
+        RemoteVerb::List(_) | RemoteVerb::Backups { .. } => return Ok(None),
+    }))
+}

@@ -1,0 +1,110 @@
+//! Reads a remote's secrets from files, makes the key of a new one, and hands them to the master.
+
+use std::{
+    fs::File,
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+};
+
+use muster_client::{Master, answer};
+use muster_core::{
+    names::RemoteName,
+    offsite::{Location, Secrets},
+};
+use muster_host::{MODE_PRIVATE, hex_of};
+use muster_proto::convert::offsite::write_secrets;
+use rustix::rand::{GetRandomFlags, getrandom};
+use uuid::Uuid;
+
+use super::oidc;
+use crate::{
+    args::{ConnectionFlags, OperationFlags, remote::RemoteFlags},
+    exit::Failure,
+    output::note,
+};
+
+pub(super) fn read(flags: &RemoteFlags) -> Result<Secrets, Failure> {
+    let text = |flag, path: &Option<PathBuf>| {
+        path.as_ref()
+            .map_or(Ok(String::new()), |path| oidc::read(flag, path).map(|it| it.replace("\r\n", "\n")))
+    };
+    let credentials = match text("--credentials-file", &flags.credentials_file)?.as_str() {
+        "" => Secrets::default(),
+        text => Secrets::parse_credentials(text)
+            .map_err(|why| Failure::Usage(format!("--credentials-file: {why}")))?,
+    };
+    Ok(Secrets {
+        key: text("--key-file", &flags.key_file)?,
+        ca: text("--ca-file", &flags.ca_file)?,
+        ssh_key: text("--ssh-key-file", &flags.ssh_key_file)?,
+        known_hosts: text("--known-hosts-file", &flags.known_hosts_file)?,
+        ..credentials
+    })
+}
+
+/// Returns the secrets of a new remote. A new key is durable in its file before anything is encrypted with it.
+pub(super) fn for_new(
+    flags: &RemoteFlags,
+    location: &Location,
+    new_key: Option<&Path>,
+    operation: &OperationFlags,
+) -> Result<Secrets, Failure> {
+    let mut secrets = read(flags)?;
+    if new_key.is_some() {
+        let mut bytes = [0; 32];
+        getrandom(&mut bytes[..], GetRandomFlags::empty())
+            .map_err(|error| Failure::Refused(format!("cannot make a key: {error}")))?;
+        secrets.key = hex_of(&bytes);
+    }
+    if let Some(missing) = secrets.missing(location) {
+        return Err(Failure::Usage(format!("{} needs {missing}", location.as_str())));
+    }
+    let Some(path) = new_key.filter(|_| !operation.dry_run) else { return Ok(secrets) };
+    let unwritable =
+        |error: io::Error| Failure::Usage(format!("--new-key: cannot write {}: {error}", path.display()));
+    let path = std::path::absolute(path).map_err(unwritable)?;
+    match write_new(&path, &secrets.key) {
+        // A failed attempt may have created the repository with it.
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            secrets.key = oidc::read("--new-key", &path)?;
+            if secrets.key.len() < 20 || secrets.key.contains('\n') {
+                return Err(Failure::Usage(format!(
+                    "--new-key: {} exists, and is not one line of at least 20 characters",
+                    path.display()
+                )));
+            }
+        }
+        written => written.map_err(unwritable)?,
+    }
+    note(&format!(
+        "The key is in {}. Copy it to a safe place outside the cluster now: no backup can be restored without it.",
+        path.display()
+    ));
+    Ok(secrets)
+}
+
+fn write_new(path: &Path, key: &str) -> io::Result<()> {
+    let mut file = File::options().write(true).create_new(true).mode(MODE_PRIVATE).open(path)?;
+    file.write_all(format!("{key}\n").as_bytes()).and_then(|()| file.sync_all())?;
+    path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
+}
+
+/// Returns the ID by which a job names these secrets, if there are any.
+pub(super) async fn store(
+    connection: &ConnectionFlags,
+    name: &RemoteName,
+    secrets: Secrets,
+    operation: &OperationFlags,
+) -> Result<Option<Uuid>, Failure> {
+    if secrets == Secrets::default() {
+        return Ok(None);
+    } else if operation.dry_run {
+        return Ok(Some(Uuid::nil()));
+    }
+    let master = Master::connect(connection).await?;
+    let id = answer(master.offsite().store_remote_secrets(write_secrets(name, secrets))).await?.secrets_id;
+    id.parse()
+        .map(Some)
+        .map_err(|_| Failure::Refused(format!("the master answered with the invalid ID {id:?}")))
+}

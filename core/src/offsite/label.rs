@@ -1,0 +1,97 @@
+//! The tags of Muster's snapshots. restic lists them without loading the repository's index.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::names::InstanceName;
+
+/// The ID of a restic snapshot. restic 0.14 reports only the first 8 digits of a new one.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String")]
+pub struct SnapshotId(String);
+
+impl SnapshotId {
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl TryFrom<String> for SnapshotId {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, &'static str> {
+        let is_valid = (8..=64).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_hexdigit());
+        if is_valid { Ok(SnapshotId(text)) } else { Err("expected the ID of a snapshot") }
+    }
+}
+
+/// The segment files that a disk must have. Those of holes are left out, so only this tells a hole from a loss.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Segments {
+    pub count: u64,
+    /// The digest of their names, one on each line, in ascending order.
+    pub sha256: String,
+}
+
+/// The content of a snapshot.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Kind {
+    /// Segments of disks, perhaps not all.
+    Data,
+    /// The record that declares this snapshot of data complete.
+    Record(SnapshotId),
+    Configuration,
+}
+
+/// The description of a backup. For a configuration, `owner` and `name` are those of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Label {
+    pub cluster: Uuid,
+    /// The UUID of the generation.
+    pub id: Uuid,
+    pub owner: Uuid,
+    pub name: String,
+    pub project: Option<Uuid>,
+    pub generation: u32,
+    pub created_ms: u64,
+    pub size_mib: u64,
+}
+
+impl Label {
+    /// Returns the value for restic's `--tag`.
+    pub fn tags(&self, kind: &Kind) -> String {
+        let Label { cluster, id, owner, name, project, generation, created_ms, size_mib } = self;
+        let kind = match kind {
+            Kind::Data => "data".to_owned(),
+            Kind::Record(data) => format!("record,data={}", data.0),
+            Kind::Configuration => "configuration".to_owned(),
+        };
+        let project = project.map(|uuid| format!(",project={uuid}")).unwrap_or_default();
+        format!(
+            "muster=1,kind={kind},name={name},generation={generation},id={id},owner={owner},cluster={cluster},\
+             created_ms={created_ms},size_mib={size_mib}{project}"
+        )
+    }
+
+    /// Parses the tags of a snapshot, if it is Muster's and of this format.
+    pub(super) fn parse(tags: &[String]) -> Option<(Kind, Label)> {
+        let value = |name: &str| tags.iter().find_map(|tag| tag.strip_prefix(name)?.strip_prefix('='));
+        let kind = match (value("muster")?, value("kind")?) {
+            ("1", "data") => Kind::Data,
+            ("1", "record") => Kind::Record(value("data")?.to_owned().try_into().ok()?),
+            ("1", "configuration") => Kind::Configuration,
+            _ => return None,
+        };
+        let label = Label {
+            cluster: value("cluster")?.parse().ok()?,
+            id: value("id")?.parse().ok()?,
+            owner: value("owner")?.parse().ok()?,
+            name: InstanceName::parse(value("name")?).ok()?.into(),
+            project: value("project").and_then(|it| it.parse().ok()),
+            generation: value("generation")?.parse().ok()?,
+            created_ms: value("created_ms")?.parse().ok()?,
+            size_mib: value("size_mib")?.parse().ok()?,
+        };
+        Some((kind, label))
+    }
+}

@@ -1,0 +1,125 @@
+//! OP_BACKUP_UPLOAD: copies a generation from its node to a remote.
+//!
+//! It locks neither the instance nor its backups, because it may take days. The node checks every chunk that it reads,
+//! so the pruning of the generation can fail the upload, but not falsify it.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::choice::BackupChoice;
+use crate::{
+    calls::{BackupCall, RemoteTask},
+    edit::Edit,
+    locks::{LockName, Locks},
+    model::{Cluster, Export, backup::ExportChange},
+    names::{GenerationName, InstanceName, NodeName, RemoteName},
+    offsite::{Label, OffsiteChange},
+    ops::{
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
+        Submitter, examples, lookup, plan_parts,
+    },
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupUpload {
+    pub instance: InstanceName,
+    pub remote: RemoteName,
+    /// These three choose the generation as in [`BackupChoice`].
+    pub node: Option<NodeName>,
+    pub generation: Option<u32>,
+    pub id: Option<Uuid>,
+}
+
+impl BackupUpload {
+    /// Returns the upload of an instance's newest generation.
+    pub fn new(instance: InstanceName, remote: RemoteName) -> Self {
+        BackupUpload { instance, remote, node: None, generation: None, id: None }
+    }
+
+    /// Returns the generation that it means.
+    pub fn find<'a>(&self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
+        let BackupUpload { node, generation, id, .. } = self.clone();
+        BackupChoice { node, generation, id, ..BackupChoice::default() }.find_local(cluster, &self.instance)
+    }
+}
+
+impl Operation for BackupUpload {
+    const ROW: Row = Row {
+        op_id: "OP_BACKUP_UPLOAD",
+        title: "upload of a backup of",
+        action: "upload a backup of",
+        object: ObjectKind::Instance,
+        submitter: Submitter::Operator,
+        command: "gnt-backup upload",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = (Export, GenerationName, Label);
+
+    fn target(&self) -> String {
+        self.instance.to_string()
+    }
+
+    fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, ..Properties::default() }
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        self.node.iter_mut().map(KnownName::Node).chain([KnownName::Exported(&mut self.instance)]).collect()
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::within_cluster()
+            .shared(LockName::Remote(&self.remote))
+            .exclusive(LockName::Upload(&self.remote, Some(&self.instance)))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Self::Checked, Refusal> {
+        given.cluster.offsite.writable(&self.remote)?;
+        let export = self.find(given.cluster)?;
+        lookup::node_with_disks(given.cluster, &export.node)?;
+        let (Some(name), Some(generation), Some(owner)) =
+            (export.generation_name(), export.number(), export.owner)
+        else {
+            return Err(Refusal::invalid(format!(
+                "{} is not a generation with a known owner",
+                export.describe()
+            )));
+        };
+        let label = Label {
+            cluster: given.cluster.uuid,
+            id: export.uuid,
+            owner,
+            name: export.instance.to_string(),
+            project: given.cluster.project_of_export(export),
+            generation,
+            created_ms: export.created_ms,
+            size_mib: export.disks.iter().map(|disk| disk.size_mib).sum(),
+        };
+        Ok((export.clone(), name, label))
+    }
+
+    fn plan(&self, given: CheckInput<'_>, (export, name, label): &Self::Checked) -> Plan {
+        let remote = &given.cluster.offsite.remotes[&self.remote];
+        let task =
+            RemoteTask::Upload { directory: export.directory(), name: name.clone(), label: label.clone() };
+        let change = OffsiteChange::Uploaded {
+            instance: label.owner,
+            remote: remote.uuid,
+            created_ms: Some(label.created_ms),
+            generation: label.generation,
+        };
+        let plan = Plan::new()
+            .harmless(plan_parts::backup(&export.node, BackupCall::Remote { remote: remote.access(), task }))
+            .edit(Edit::Offsite { change });
+        let done = Edit::ExportChange { export: export.uuid, change: ExportChange::Uploaded };
+        if export.pending_upload() == Some(remote.uuid) { plan.edit(done) } else { plan }
+    }
+
+    fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
+        let op = BackupUpload::new(examples::instance_name("web1"), examples::remote_name());
+        vec![(examples::with_remote(), examples::context(), op)]
+    }
+}

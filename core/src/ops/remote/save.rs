@@ -1,0 +1,81 @@
+//! OP_BACKUP_REMOTE_SAVE: uploads a configuration backup and the hook set.
+
+use serde::{Deserialize, Serialize};
+
+use super::settings;
+use crate::{
+    calls::{Call, MasterCall, OffsiteCall, RemoteTask},
+    edit::Edit,
+    locks::{LockName, Locks},
+    model::Cluster,
+    names::RemoteName,
+    offsite::{Label, OffsiteChange, Remote},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
+        examples, plan_parts,
+    },
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoteSave {
+    pub name: RemoteName,
+}
+
+impl Operation for RemoteSave {
+    const ROW: Row = Row {
+        op_id: "OP_BACKUP_REMOTE_SAVE",
+        title: "upload of the configuration to remote",
+        action: "upload the configuration to remote",
+        object: ObjectKind::Cluster,
+        submitter: Submitter::Admin,
+        command: "gnt-backup remote save-config",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = Remote;
+
+    fn target(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn redact(&mut self) {}
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, ..Properties::default() }
+    }
+
+    fn locks(&self) -> Locks {
+        Locks::within_cluster()
+            .shared(LockName::Remote(&self.name))
+            .exclusive(LockName::Upload(&self.name, None))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Remote, Refusal> {
+        settings::reachable(given.cluster, given.cluster.offsite.writable(&self.name)?)
+    }
+
+    fn plan(&self, given: CheckInput<'_>, remote: &Remote) -> Plan {
+        let (cluster, created_ms) = (given.cluster.uuid, given.context.now_ms);
+        let (id, name) = (plan_parts::fresh_uuid(given, plan_parts::OBJECT), given.cluster.name.to_string());
+        let label = Label {
+            cluster,
+            id,
+            owner: cluster,
+            name,
+            project: None,
+            generation: 0,
+            created_ms,
+            size_mib: 0,
+        };
+        let send = OffsiteCall::SendConfiguration { node: remote.node.clone(), remote: self.name.clone() };
+        Plan::new()
+            .harmless(Call::Master(MasterCall::Offsite(send)))
+            .harmless(settings::call(remote, RemoteTask::SaveConfiguration { label }))
+            .edit(Edit::Offsite { change: OffsiteChange::Saved(self.name.clone(), created_ms) })
+    }
+
+    fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
+        let op = RemoteSave { name: examples::remote_name() };
+        vec![(examples::with_remote(), examples::context(), op)]
+    }
+}

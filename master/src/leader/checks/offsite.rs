@@ -1,0 +1,53 @@
+//! Reports uploads, drills and upkeep of remotes that have failed or are overdue.
+
+use std::collections::BTreeSet;
+
+use muster_core::{model::Cluster, ops::TaskKind, problems::Key, verify::VerifyCode};
+
+use super::findings::Findings;
+use crate::leader::{backups::BackupStatus, offsite, state::LeaderState};
+
+pub(super) fn offsite_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findings) {
+    for task in offsite::survey(term, cluster) {
+        let remote = task.remote.as_ref().map_or("", |it| it.as_str());
+        // The backup of a removed instance must not be reported to the team of a namesake.
+        let instance = task
+            .instance
+            .as_ref()
+            .and_then(|it| cluster.instances.get(it))
+            .filter(|it| Some(it.uuid) == task.key.instance);
+        let (code, what) = match (task.key.kind, &task.instance) {
+            (TaskKind::Upload, Some(name)) if instance.is_none() => (
+                VerifyCode::ClusterRemote,
+                format!("the upload of the removed instance {name} to remote {remote}"),
+            ),
+            (TaskKind::Upload, _) => (VerifyCode::InstanceUpload, format!("the upload to remote {remote}")),
+            (TaskKind::Drill, _) => (VerifyCode::InstanceDrill, "the restore drill".to_owned()),
+            (TaskKind::Save, _) => {
+                (VerifyCode::ClusterRemote, format!("the upload of the configuration to remote {remote}"))
+            }
+            (TaskKind::Prune, _) => (VerifyCode::ClusterRemote, format!("the pruning of remote {remote}")),
+        };
+        let text = match task.status {
+            BackupStatus::Failed => format!("{what} has failed: {}", task.detail),
+            BackupStatus::Missed => format!("{what} is overdue: {}", task.detail),
+            BackupStatus::Ok | BackupStatus::New => continue,
+            BackupStatus::Waiting | BackupStatus::Running => {
+                // A new master does not know that earlier attempts have failed.
+                findings
+                    .unchecked
+                    .insert(instance.map_or(Key::Cluster(code), |it| Key::Instance(code, it.uuid)));
+                continue;
+            }
+        };
+        match instance {
+            Some(instance) => findings.error("instance", &instance.name, code, text),
+            None => findings.error("cluster", &cluster.name, code, text),
+        }
+        findings.last().depends_on = task.next.map(|it| it.node);
+    }
+    let used = BTreeSet::from_iter(cluster.backup_schedules.values().filter_map(|it| it.remote.as_ref()));
+    for why in used.into_iter().filter_map(|name| cluster.offsite.writable(name).err()) {
+        findings.warning("cluster", &cluster.name, VerifyCode::ClusterRemote, why.message);
+    }
+}

@@ -1,0 +1,45 @@
+//! Asks a node about a backup remote, and sends it configuration backups.
+
+use std::{sync::Arc, time::Duration};
+
+use muster_core::calls::Feature;
+use muster_proto::v1;
+
+use super::{CallError, NodeClient, link::Link};
+
+const PROTOCOL: u32 = 4;
+/// A client waits for 60 s.
+const LIMIT: Duration = Duration::from_secs(50);
+
+impl NodeClient {
+    async fn require_remotes(&self) -> Result<(), CallError> {
+        match &self.link().await?.info {
+            info if info.protocol < PROTOCOL => {
+                Err(CallError::Incompatible(info.needs_upgrade(self.name(), Feature::OFFSITE)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) async fn query_remote(
+        &self,
+        request: v1::QueryRemoteRequest,
+    ) -> Result<v1::QueryRemoteResponse, CallError> {
+        self.require_remotes().await?;
+        let query = |link: Arc<Link>, context| async move {
+            link.node().query_remote(v1::QueryRemoteRequest { context, ..request }).await
+        };
+        self.ask_within(LIMIT, Feature::OFFSITE, query).await
+    }
+
+    pub(crate) async fn stage_configuration(
+        &self,
+        request: v1::StageConfigurationRequest,
+    ) -> Result<(), CallError> {
+        self.require_remotes().await?;
+        let stage = |link: Arc<Link>, context| async move {
+            link.node().stage_configuration(v1::StageConfigurationRequest { context, ..request }).await
+        };
+        self.ask_within(LIMIT, Feature::OFFSITE, stage).await.map(drop)
+    }
+}

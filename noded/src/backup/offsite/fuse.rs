@@ -1,0 +1,226 @@
+//! Presents a generation as read-only files: `disks/sda/GIB/SEGMENT`.
+//!
+//! All times are constant. A segment's name changes with its content, so restic skips exactly the unchanged ones.
+
+use std::{
+    collections::BTreeMap,
+    ffi::OsStr,
+    path::Path,
+    sync::{Arc, Mutex},
+    time::{Duration, Instant, UNIX_EPOCH},
+};
+
+use fuser::{
+    BackgroundSession, Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
+    INodeNo, LockOwner, MountOption, OpenFlags, ReplyAttr, ReplyData, ReplyDirectory, ReplyEntry, ReplyOpen,
+    Request, Session,
+};
+use muster_core::model::Export;
+use muster_host::{lock, make_private_dir};
+use rustix::mount::{UnmountFlags, unmount};
+
+use super::segments::{self, Disk};
+use crate::{
+    backup::{BackupError, Result},
+    image::bytes_u64,
+    storage::Tool,
+};
+
+/// The mount point in restic's working directory, and so the top of each snapshot.
+pub(super) const DISKS: &str = "disks";
+/// The segments of one GiB share a directory.
+const PER_DIRECTORY: u64 = 256;
+/// restic reads two files at a time.
+const CACHED_SEGMENTS: usize = 8;
+const TTL: Duration = Duration::from_secs(3600);
+
+/// One run of restic.
+#[derive(Default)]
+pub(super) struct Round {
+    /// So long after the first file, no other opens. restic then saves what it has, as a checkpoint.
+    pub(super) length: Duration,
+    pub(super) begun: Option<Instant>,
+    pub(super) is_cut_short: bool,
+    pub(super) error: Option<BackupError>,
+}
+
+struct Files {
+    disks: Vec<Disk>,
+    round: Arc<Mutex<Round>>,
+    /// The segments that are being read, by inode.
+    cache: Mutex<BTreeMap<u64, Vec<u8>>>,
+}
+
+/// A file or directory, by the index of its disk and its own number.
+#[derive(Clone, Copy)]
+enum Node {
+    Root,
+    Disk(usize),
+    Directory(usize, u64),
+    Segment(usize, u64),
+}
+
+impl Node {
+    fn inode(self) -> INodeNo {
+        let (kind, disk, number): (u64, _, _) = match self {
+            Node::Root => return INodeNo::ROOT,
+            Node::Disk(disk) => (1, disk, 0),
+            Node::Directory(disk, number) => (2, disk, number),
+            Node::Segment(disk, number) => (3, disk, number),
+        };
+        INodeNo(number << 16 | bytes_u64(disk) << 8 | kind << 1)
+    }
+
+    /// Decodes an inode. The kernel names only those that it was given.
+    fn of(INodeNo(inode): INodeNo) -> Node {
+        let [kind, disk, ..] = inode.to_le_bytes();
+        match kind >> 1 {
+            0 => Node::Root,
+            1 => Node::Disk(disk.into()),
+            2 => Node::Directory(disk.into(), inode >> 16),
+            _ => Node::Segment(disk.into(), inode >> 16),
+        }
+    }
+}
+
+impl Files {
+    /// Returns a directory's first entry with at least this number: its number, its name and itself.
+    fn entry(&self, parent: Node, least: u64) -> Option<(u64, String, Node)> {
+        let segment = |disk: usize, from: u64| self.disks[disk].segments.range(from..).next();
+        match parent {
+            Node::Root => {
+                let disk = usize::try_from(least).ok().filter(|it| *it < self.disks.len())?;
+                Some((least, Export::disk_name(disk), Node::Disk(disk)))
+            }
+            Node::Disk(disk) => {
+                let number = segment(disk, least.checked_mul(PER_DIRECTORY)?)?.0 / PER_DIRECTORY;
+                Some((number, format!("{number:06}"), Node::Directory(disk, number)))
+            }
+            Node::Directory(disk, directory) => {
+                let (&number, (digest, _)) = segment(disk, least.max(directory * PER_DIRECTORY))?;
+                (number / PER_DIRECTORY == directory)
+                    .then(|| (number, segments::file_name(number, digest), Node::Segment(disk, number)))
+            }
+            Node::Segment(..) => None,
+        }
+    }
+
+    fn attributes(&self, node: Node) -> FileAttr {
+        let (kind, perm, size) = match node {
+            Node::Segment(disk, number) => {
+                (FileType::RegularFile, 0o600, segments::length(number, self.disks[disk].bytes))
+            }
+            Node::Root | Node::Disk(_) | Node::Directory(..) => (FileType::Directory, 0o700, 0),
+        };
+        let ([atime, mtime, ctime, crtime], [uid, gid, rdev, flags]) = ([UNIX_EPOCH; 4], [0; 4]);
+        FileAttr {
+            ino: node.inode(),
+            size,
+            blocks: size / 512,
+            atime,
+            mtime,
+            ctime,
+            crtime,
+            kind,
+            perm,
+            nlink: 1,
+            uid,
+            gid,
+            rdev,
+            blksize: 4096,
+            flags,
+        }
+    }
+}
+
+impl Filesystem for Files {
+    fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        let name = name.to_string_lossy();
+        let disk = || (0..self.disks.len()).find(|it| Export::disk_name(*it) == name).map(bytes_u64);
+        let number = segments::number_of(&name).or_else(|| name.parse().ok()).or_else(disk);
+        match number.and_then(|it| self.entry(Node::of(parent), it)).filter(|it| it.1 == name) {
+            Some((.., node)) => reply.entry(&TTL, &self.attributes(node), Generation(0)),
+            None => reply.error(Errno::ENOENT),
+        }
+    }
+
+    fn getattr(&self, _: &Request, inode: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+        reply.attr(&TTL, &self.attributes(Node::of(inode)));
+    }
+
+    fn readdir(&self, _: &Request, inode: INodeNo, _: FileHandle, mut next: u64, mut reply: ReplyDirectory) {
+        while let Some((number, name, node)) = self.entry(Node::of(inode), next)
+            && !reply.add(node.inode(), number + 1, self.attributes(node).kind, name)
+        {
+            next = number + 1;
+        }
+        reply.ok();
+    }
+
+    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
+        let mut round = lock(&self.round);
+        round.is_cut_short = round.begun.get_or_insert_with(Instant::now).elapsed() > round.length;
+        match round.is_cut_short {
+            true => reply.error(Errno::EBUSY),
+            // Each byte is read once, so the page cache would only displace other data.
+            false => reply.opened(FileHandle(0), FopenFlags::FOPEN_DIRECT_IO),
+        }
+    }
+
+    fn read(
+        &self,
+        _: &Request,
+        inode: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        size: u32,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyData,
+    ) {
+        let Node::Segment(disk, number) = Node::of(inode) else { return reply.error(Errno::EISDIR) };
+        if offset >= segments::length(number, self.disks[disk].bytes) {
+            return reply.data(&[]);
+        }
+        let mut cache = lock(&self.cache);
+        let data = match cache.remove(&inode.0).map_or_else(|| self.disks[disk].read(number), Ok) {
+            Ok(data) => data,
+            Err(error) => {
+                lock(&self.round).error = Some(error);
+                return reply.error(Errno::EIO);
+            }
+        };
+        let within = |at: u64| usize::try_from(at).unwrap_or(usize::MAX).min(data.len());
+        let end = within(offset + u64::from(size));
+        reply.data(&data[within(offset)..end]);
+        if end < data.len() && cache.len() < CACHED_SEGMENTS {
+            cache.insert(inode.0, data);
+        }
+    }
+}
+
+/// Mounts the disks in a directory, until the result is dropped. Only the daemon's user can read them.
+pub(super) fn mount(
+    directory: &Path,
+    disks: Vec<Disk>,
+    round: Arc<Mutex<Round>>,
+) -> Result<BackgroundSession> {
+    let (path, mut config) = (directory.join(DISKS), Config::default());
+    make_private_dir(&path)?;
+    config.mount_options = vec![MountOption::RO, MountOption::FSName("muster-backup".to_owned())];
+    let session = Session::new(Files { disks, round, cache: Mutex::default() }, &path, &config);
+    session.and_then(Session::spawn).map_err(|error| {
+        BackupError::Refused(format!(
+            "an upload needs /dev/fuse, and without root also fuse3: cannot mount: {error}"
+        ))
+    })
+}
+
+/// Removes the mount that a dead daemon may have left in a directory.
+pub(super) fn detach(directory: &Path) {
+    let path = directory.join(DISKS);
+    if unmount(&path, UnmountFlags::DETACH) == Err(rustix::io::Errno::PERM) {
+        let words = ["fusermount3", "-uz", &path.to_string_lossy()];
+        let _the_removal_reports_it = Tool::unlocked(Duration::from_secs(10), words[0], &words).run();
+    }
+}

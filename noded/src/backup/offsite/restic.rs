@@ -1,0 +1,171 @@
+//! Runs restic's commands on one remote. Secrets reach it only through its environment and through private files.
+
+use std::{
+    fs::{self, File},
+    io::{Read, Seek},
+    path::Path,
+    time::Duration,
+};
+
+use muster_core::offsite::{Backend, Catalog, RemoteAccess};
+use muster_host::{Command, MODE_PRIVATE, OpenFiles, failed, make_private_dir, write_atomic};
+use tempfile::TempDir;
+
+use super::{
+    Workspace,
+    messages::Cause,
+    process::{Run, Tick, pipe, read_error},
+};
+use crate::{
+    backup::{BackupError, Result, error::check_cancel},
+    cancel::Cancel,
+};
+
+/// Room for the list of 100,000 backups.
+const OUTPUT_BYTES_MAX: u64 = 256 << 20;
+/// A user waits for the commands that only open a repository.
+const QUERY_PATIENCE: Duration = Duration::from_secs(8);
+/// The others are left to restic's own limit, because a long run may see many harmless errors.
+const PATIENCE: Duration = Duration::MAX;
+const LOCK_ATTEMPTS: u32 = 4;
+const LOCK_PAUSE: Duration = Duration::from_secs(2);
+
+pub(super) struct Restic<'a> {
+    remote: &'a RemoteAccess,
+    pub(super) workspace: &'a Workspace,
+    pub(super) cancel: &'a Cancel,
+    /// A private directory in `run_dir`.
+    pub(super) scratch: TempDir,
+    /// Holds the packs that are being uploaded.
+    temporary: TempDir,
+    options: Vec<String>,
+}
+
+impl<'a> Restic<'a> {
+    pub(super) fn new(
+        workspace: &'a Workspace,
+        remote: &'a RemoteAccess,
+        cancel: &'a Cancel,
+    ) -> Result<Self> {
+        let (program, secrets) = (&workspace.program, &remote.secrets);
+        if let Err(error) = fs::metadata(program) {
+            return Err(BackupError::Refused(format!(
+                "install restic: cannot run {}: {error}",
+                program.display()
+            )));
+        }
+        if let Some(flags) = secrets.missing(&remote.location) {
+            return Err(BackupError::Refused(format!("the remote needs {flags}")));
+        }
+        let [scratch, temporary] = [&workspace.run, &workspace.temporary].map(|parent| {
+            make_private_dir(parent)
+                .and_then(|()| TempDir::new_in(parent).map_err(failed("write to", parent)))
+        });
+        let (scratch, temporary) = (scratch?, temporary?);
+        let file = |name: &str, content: &str| {
+            let path = scratch.path().join(name);
+            write_atomic(&path, format!("{content}\n").as_bytes(), MODE_PRIVATE)
+                .map(|()| path.display().to_string())
+        };
+        let options = match remote.location.backend() {
+            Backend::Sftp(login) => vec![format!(
+                "--option=sftp.command=ssh -F none -oBatchMode=yes -oIdentitiesOnly=yes -oStrictHostKeyChecking=yes \
+                 -oConnectTimeout=20 -oServerAliveInterval=20 -i '{}' '-oUserKnownHostsFile={}' -s ssh://{login} sftp",
+                file("ssh_key", &secrets.ssh_key)?,
+                file("known_hosts", &secrets.known_hosts)?
+            )],
+            Backend::S3 if !secrets.ca.is_empty() => vec![format!("--cacert={}", file("ca", &secrets.ca)?)],
+            Backend::S3 | Backend::Directory => Vec::new(),
+        };
+        Ok(Restic { remote, workspace, cancel, scratch, temporary, options })
+    }
+
+    /// Limits uploads to the remote's bandwidth or the job's, whichever is lower.
+    pub(super) fn limited(mut self, job_mib: u32) -> Self {
+        let limit = [self.remote.bandwidth, job_mib].into_iter().filter(|it| *it > 0).min();
+        self.options.extend(limit.map(|mib| format!("--limit-upload={}", u64::from(mib) * 1024)));
+        self
+    }
+
+    /// Starts a command in the scratch directory.
+    pub(super) fn start<'r>(
+        &'r self,
+        words: &[&str],
+        stdin: Option<&File>,
+        tick: Tick<'r>,
+    ) -> Result<Run<'r>> {
+        let (program, secrets) = (&self.workspace.program, &self.remote.secrets);
+        let env = [
+            ("RESTIC_REPOSITORY", self.remote.location.as_str()),
+            ("RESTIC_PASSWORD", &secrets.key),
+            ("AWS_ACCESS_KEY_ID", &secrets.access_key_id),
+            ("AWS_SECRET_ACCESS_KEY", &secrets.secret_access_key),
+            ("AWS_DEFAULT_REGION", &secrets.region),
+            ("RESTIC_CACHE_DIR", &self.workspace.cache.to_string_lossy()),
+            ("TMPDIR", &self.temporary.path().to_string_lossy()),
+            ("RESTIC_PROGRESS_FPS", if words.contains(&"--json") { "2" } else { "" }),
+        ]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()));
+        // The daemon's service leaves its children running, and a second restic must not work beside an orphan.
+        let mut arguments = vec!["--pdeathsig=INT".to_owned(), program.display().to_string()];
+        arguments.extend(words.iter().map(|word| (*word).to_owned()).chain(self.options.iter().cloned()));
+        let patience =
+            if matches!(words, ["cat" | "init" | "snapshots", ..]) { QUERY_PATIENCE } else { PATIENCE };
+        let start = || {
+            let ((output, stdout), (errors, log)) = (pipe()?, pipe()?);
+            stdin.map_or(Ok(()), |mut file| file.rewind())?;
+            let directory = self.scratch.path();
+            let command = Command {
+                program: Path::new("setpriv"),
+                arguments: &arguments,
+                env: &env,
+                directory,
+                log: &log,
+            };
+            let process = command.spawn_between(stdin, &stdout, &OpenFiles::default())?;
+            Ok::<_, std::io::Error>(Run::new(process, [output, errors], secrets, patience, tick))
+        };
+        Ok(start().map_err(failed("run", program))?)
+    }
+
+    /// Repeats a command that finds the repository locked. `restic unlock` removes only the locks of dead processes.
+    pub(super) fn while_locked<T>(&self, command: impl Fn() -> Result<T>) -> Result<T> {
+        for attempt in 0..LOCK_ATTEMPTS - 1 {
+            match command() {
+                Err(BackupError::Restic { cause: Some(Cause::Locked), .. }) => {
+                    self.cancel.wait(LOCK_PAUSE * attempt)?;
+                    self.output(&["unlock"], None)?;
+                }
+                result => return result,
+            }
+        }
+        command()
+    }
+
+    fn output(&self, words: &[&str], stdin: Option<&File>) -> Result<String> {
+        let tick = || check_cancel(self.cancel);
+        let (mut run, mut output) = (self.start(words, stdin, &tick)?, String::new());
+        (&mut run).take(OUTPUT_BYTES_MAX).read_to_string(&mut output).map_err(read_error)?;
+        run.finish(&[0]).map(|_| output)
+    }
+
+    /// Runs a command, and returns its output.
+    pub(super) fn run(&self, words: &[&str]) -> Result<String> {
+        self.while_locked(|| self.output(words, None))
+    }
+
+    /// Makes a snapshot of one file. Unlike a pipe, a file does not end early when this daemon dies.
+    pub(super) fn save(&self, name: &str, content: &File, tags: &str) -> Result<()> {
+        let words = ["backup", "--quiet", "--force", "--stdin", "--stdin-filename", name, "--tag", tags];
+        self.while_locked(|| self.output(&words, Some(content))).map(drop)
+    }
+
+    /// Lists the snapshots that have any of these tags; without tags, all.
+    pub(super) fn catalog(&self, tags: &[String]) -> Result<Catalog> {
+        let mut words = vec!["snapshots", "--no-lock", "--json"];
+        words.extend(tags.iter().flat_map(|tag| ["--tag", tag]));
+        Catalog::parse(&self.run(&words)?).map_err(|error| {
+            BackupError::Refused(format!("restic printed an invalid list of snapshots: {error}"))
+        })
+    }
+}

@@ -1,0 +1,63 @@
+//! Answers the master's queries about remotes, and receives configuration backups for them.
+
+use std::{sync::Arc, time::Duration};
+
+use muster_proto::{convert::offsite, v1};
+use tokio::{sync::Semaphore, task::spawn_blocking};
+use tonic::Status;
+
+use super::task_status;
+use crate::{
+    backup::{BackupError, offsite::Workspace},
+    cancel::Cancel,
+    copying::endpoint::image_status,
+};
+
+/// Each restic may load a repository's index into memory.
+static QUERIES: Semaphore = Semaphore::const_new(4);
+/// A query outlives its request for so long. It fills the caches, from which a repeated request is answered.
+const QUERY_LIMIT: Duration = Duration::from_secs(600);
+/// So many fit into a message.
+const BACKUPS_MAX: usize = 10_000;
+
+pub(super) async fn query(
+    workspace: Arc<Workspace>,
+    request: v1::QueryRemoteRequest,
+) -> Result<v1::QueryRemoteResponse, Status> {
+    let (remote, tags, record) = offsite::read_query(request)?;
+    let answer = move |cancel: &Cancel| {
+        if let Some(snapshot) = record {
+            return Ok(v1::QueryRemoteResponse {
+                list: None,
+                record: workspace.record(&remote, snapshot, cancel)?,
+            });
+        }
+        let catalog = workspace.catalog(&remote, &tags, cancel)?;
+        if catalog.backups.len() > BACKUPS_MAX {
+            return Err(BackupError::Refused(format!(
+                "it has more than {BACKUPS_MAX} backups: specify --instance"
+            )));
+        }
+        Ok(v1::QueryRemoteResponse {
+            list: Some(offsite::write_backups(catalog.backups, catalog.unknown)),
+            record: String::new(),
+        })
+    };
+    let (permit, cancel) = (QUERIES.acquire().await, Cancel::default());
+    let expired = cancel.clone();
+    let timer = tokio::spawn(async move {
+        tokio::time::sleep(QUERY_LIMIT).await;
+        expired.cancel();
+    });
+    let answered = spawn_blocking(move || (answer(&cancel), timer.abort(), permit).0).await;
+    answered.map_err(|error| task_status(&error))?.map_err(|error| image_status(&error))
+}
+
+pub(super) async fn stage(
+    workspace: Arc<Workspace>,
+    request: v1::StageConfigurationRequest,
+) -> Result<(), Status> {
+    let remote = offsite::remote_name(request.remote)?;
+    let staged = spawn_blocking(move || workspace.stage(&remote, request.offset, &request.data)).await;
+    staged.map_err(|error| task_status(&error))?.map_err(|error| image_status(&error))
+}
