@@ -58,6 +58,7 @@ mod nfs;
 mod node_commands;
 mod node_facts;
 mod node_programs;
+mod offsite;
 mod one_rule;
 mod operations;
 mod operations_more;

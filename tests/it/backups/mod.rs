@@ -26,33 +26,33 @@ use crate::{
 };
 
 /// Returns the rows of a listing, separated by spaces.
-fn list(cluster: &Cluster, command: &str, fields: &str) -> String {
+pub(crate) fn list(cluster: &Cluster, command: &str, fields: &str) -> String {
     cluster.ok(&format!("{command} --no-headers --separator=: -o {fields}")).stdout.trim().replace('\n', " ")
 }
 
 /// Adds the schedule `nightly` for web1 on node2, at a time that no test reaches.
-fn add_schedule(cluster: &Cluster) {
+pub(crate) fn add_schedule(cluster: &Cluster) {
     let at = muster_core::hooks::timestamp(schedules::now_ms() + 12 * 3_600_000);
     cluster.ok(&format!("backup schedule add -n node2 --instances web1 --at {} nightly", &at[11..16]));
 }
 
 /// Creates a stopped web1 on node1, writes to it, and returns its disks.
-fn create(cluster: &Cluster, byte: u8) -> Vec<Vec<u8>> {
+pub(crate) fn create(cluster: &Cluster, byte: u8) -> Vec<Vec<u8>> {
     cluster.ok("instance add -t file -n node1 -s 2M -o none --no-nics --no-start web1");
     write(cluster, 1, byte)
 }
 
-fn disk_files(cluster: &Cluster, instance: &str) -> Vec<PathBuf> {
+pub(crate) fn disk_files(cluster: &Cluster, instance: &str) -> Vec<PathBuf> {
     let info = cluster.instance(instance);
     info.disks.iter().map(|disk| disk_file(cluster, &info.primary, &disk.uuid)).collect()
 }
 
-fn disks(cluster: &Cluster, instance: &str) -> Vec<Vec<u8>> {
+pub(crate) fn disks(cluster: &Cluster, instance: &str) -> Vec<Vec<u8>> {
     disk_files(cluster, instance).iter().map(|file| fs::read(file).unwrap()).collect()
 }
 
 /// Fills a chunk in every disk of web1, and returns the disks.
-fn write(cluster: &Cluster, chunk: u64, byte: u8) -> Vec<Vec<u8>> {
+pub(crate) fn write(cluster: &Cluster, chunk: u64, byte: u8) -> Vec<Vec<u8>> {
     for file in disk_files(cluster, "web1") {
         File::options()
             .write(true)

@@ -4,6 +4,7 @@
 
 mod cloud_image;
 mod debootstrap;
+mod drill;
 mod iso;
 mod lab;
 mod ova;

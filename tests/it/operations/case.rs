@@ -17,7 +17,7 @@ pub(super) struct Row {
 }
 
 /// Every prefix: dumps are put everywhere, so that a script run where none should be is seen.
-pub(super) const PREFIXES: [&str; 17] = [
+pub(super) const PREFIXES: [&str; 18] = [
     "cluster-init",
     "master-failover",
     "node-add",
@@ -34,6 +34,7 @@ pub(super) const PREFIXES: [&str; 17] = [
     "mirror-replace",
     "instance-snapshot",
     "instance-rollback",
+    "instance-restore",
     "instance-snapshot-remove",
 ];
 

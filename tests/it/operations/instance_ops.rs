@@ -209,6 +209,20 @@ fn t16_op_instance_snapshot() {
 }
 
 #[test]
+fn t19_op_instance_restore() {
+    let op_id = "OP_INSTANCE_RESTORE";
+    let (cluster, row) = (
+        cluster_with_web1("--no-start"),
+        Row { op_id, op_code: op_id, prefix: "instance-restore", object: "INSTANCE" },
+    );
+    cluster.ok("backup export -n node1 --incremental web1");
+    cluster.take_dumps();
+    let case = on_web1(&row, "backup restore -f web1", &[]);
+    case.denied_on_each_node(&cluster);
+    case.allowed(&cluster);
+}
+
+#[test]
 fn t17_op_instance_rollback() {
     assert_eq!(snapshot_case("OP_INSTANCE_ROLLBACK", "instance-rollback", "rollback -f web1", "old"), 1);
 }

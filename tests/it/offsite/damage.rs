@@ -1,0 +1,132 @@
+//! Wrong keys, and remotes that are damaged, full, unreachable or append-only.
+
+use super::{
+    s3::{CREDENTIALS, Server},
+    vault::{IMPORT, Vault, has_fuse, restored, scramble, stored, use_restic_0_18},
+};
+use crate::{
+    backups::{create, disks},
+    cluster::Cluster,
+    small_disk::SmallDisk,
+};
+
+/// Saves a generation again without its second segment, under a record that is otherwise genuine.
+const DROP_SEGMENT: &str = r#"
+tags() { restic snapshots --json --tag $1 | jq -r '.[0].tags | join(",")' | sed 's/generation=1/generation=9/'; }
+restic restore --tag kind=data --target . latest
+rm disks/sda/*/00000001-*
+id=$(restic backup --json --tag $(tags kind=data) disks | jq -r '.snapshot_id // empty')
+restic dump --tag kind=record latest backup.json >backup.json
+restic backup --tag $(tags kind=record | sed "s/data=[^,]*/data=$id/") backup.json"#;
+
+fn damage_is_named(cluster: &Cluster) {
+    cluster.ok("instance add -t file -n node1 -s 14M -o none --no-start web1");
+    scramble(cluster, 3, 11);
+    let (vault, before) = (Vault::new().add(cluster, ""), disks(cluster, "web1"));
+    vault
+        .sh(cluster, "echo 0123456789 >other; gnt-backup remote modify --key-file other vault")
+        .exits(1)
+        .says(&["key is wrong"]);
+    cluster.ok("backup export -n node1 --remote vault web1");
+    vault.sh(cluster, DROP_SEGMENT).exits(0);
+    cluster.gnt(&format!("{IMPORT} --generation 9 copy")).exits(1).says(&["a segment is missing", "3 of 4"]);
+
+    let overwrite = |files: &str| {
+        let line = format!(
+            "f=$(ls -S {files} | sed -n 1p); chmod u+w $f; dd if=/dev/zero of=$f bs=1k seek=999 count=1 conv=notrunc"
+        );
+        vault.sh(cluster, &line).exits(0);
+    };
+    overwrite("repo/data/*/*");
+    cluster.gnt("backup remote check --read-data vault").exits(1).says(&["repository is damaged"]);
+    cluster
+        .gnt("backup restore -f --remote vault --generation 1 web1")
+        .exits(1)
+        .says(&["repository is damaged"]);
+    assert!(disks(cluster, "web1") == before);
+    cluster.ok("backup verify web1");
+
+    // A local generation that cannot be read never becomes a backup on the remote.
+    scramble(cluster, 0, 2);
+    cluster.ok("backup export -n node1 --incremental web1");
+    overwrite(&format!("{}/*-2-*.qcow2", cluster.exports()[0].path));
+    cluster.gnt("backup upload --remote vault web1").exits(1).says(&["does not match its checksum"]);
+    assert_eq!(stored(cluster, "generation"), "1 9");
+    cluster.ok("cluster verify").does_not_say("ORPHAN");
+}
+
+fn refusals_are_named(cluster: &Cluster) {
+    let ((server, vault), content) = (Server::start(), create(cluster, 1));
+    let vault = vault.add(cluster, &format!("{CREDENTIALS} --append-only yes"));
+    let wrong = "sed s/KEY=/KEY=x/ s3.env >other; gnt-backup remote modify --credentials-file other vault";
+    vault.sh(cluster, wrong).exits(1).says(&["denies access"]);
+    server.control("kill").exits(0);
+    vault.sh(cluster, "gnt-backup remote check vault").exits(1).says(&["unreachable"]);
+    server.allow("read,write");
+    server.control("serve").exits(0);
+    vault.sh(cluster, "gnt-backup export -n node1 --remote vault web1").exits(0);
+    cluster.gnt("backup remote prune vault").exits(1).says(&["append-only"]);
+    assert!(restored(cluster, 1) == content);
+    cluster.ok("backup remote check vault");
+}
+
+fn a_full_remote_is_named(cluster: &Cluster) {
+    let vault = Vault::new();
+    std::fs::create_dir(&vault.location).unwrap();
+    let Some(disk) = SmallDisk::mount(vault.location.as_ref(), 16) else {
+        return crate::tools::not_run("a full remote: this needs root");
+    };
+    let (content, vault) = (create(cluster, 1), vault.add(cluster, ""));
+    disk.fill();
+    vault.sh(cluster, "gnt-backup export -n node1 --remote vault web1").exits(1).says(&["remote is full"]);
+    cluster.ok("backup verify web1");
+    disk.make_room();
+    super::vault::becomes(cluster, "upload:ok");
+    assert!(restored(cluster, 1) == content);
+    drop(disk);
+}
+
+fn with_0_18(test: fn(&Cluster)) {
+    with_installed(|cluster| {
+        use_restic_0_18(cluster);
+        test(cluster);
+    });
+}
+
+fn with_installed(test: impl FnOnce(&Cluster)) {
+    if has_fuse() {
+        test(&Cluster::up(1));
+    }
+}
+
+mod labs {
+    #[test]
+    fn a_wrong_key_a_missing_segment_and_a_damaged_pack_are_errors() {
+        super::with_installed(super::damage_is_named);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn restic_0_18_names_damage() {
+        with_0_18(damage_is_named);
+    }
+
+    #[test]
+    fn a_dead_server_is_named_and_one_that_forbids_deletion_works() {
+        with_installed(refusals_are_named);
+    }
+
+    #[test]
+    fn restic_0_18_names_refusals() {
+        with_0_18(refusals_are_named);
+    }
+
+    #[test]
+    fn a_full_remote_is_named_and_gets_the_backup_later() {
+        with_installed(a_full_remote_is_named);
+        with_0_18(a_full_remote_is_named);
+    }
+}

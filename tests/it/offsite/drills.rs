@@ -1,0 +1,95 @@
+//! Restore drills with the fake hypervisor.
+
+use std::fs;
+
+use super::vault::becomes;
+use crate::{
+    backups::{add_schedule, create, disk_files, list, settle},
+    cluster::{Cluster, wait_for},
+    guest_metrics::sample,
+    web::{metrics::checked_metrics, pages, serve},
+};
+
+fn assert_nothing_is_left(cluster: &Cluster) {
+    let storage =
+        disk_files(cluster, "web1")[0].with_file_name("").display().to_string().replace("node1", "node2");
+    assert_eq!(crate::storage_lab::sh(&format!("find {storage} -type f")), "");
+    assert_eq!(list(cluster, "instance list", "name"), "web1");
+    cluster.gnt("cluster verify").does_not_say("ORPHAN");
+}
+
+#[test]
+fn a_scheduled_drill_runs_the_scripts_and_its_failure_is_a_problem_until_one_passes() {
+    let cluster = Cluster::up(2);
+    let (web, seen) = (serve(&cluster, ""), cluster.dir().join("seen"));
+    create(&cluster, 1);
+    cluster.gnt("backup drill web1").exits(1).says(&["no generation of web1"]);
+    cluster.script(
+        2,
+        "backup-drill.d",
+        "10-note",
+        &format!("echo $GANETI_INSTANCE_NAME $GANETI_DRILL_GENERATION >{}", seen.display()),
+    );
+    cluster.script(2, "backup-drill.d", "20-database", "echo no tables; exit 1");
+    add_schedule(&cluster);
+    cluster.ok("backup schedule modify --drill-every 7d nightly");
+    becomes(&cluster, "drill:new");
+    cluster.ok("backup export -n node2 --schedule nightly web1");
+    becomes(&cluster, "drill:failed");
+    cluster.gnt("cluster verify").exits(1).says(&["EINSTANCEDRILL", "20-database", "no tables"]);
+    wait_for("it is a problem", || cluster.gnt("cluster status --json").stdout.contains("EINSTANCEDRILL"));
+    let metric = |name| {
+        sample(
+            &checked_metrics(&web),
+            &format!(r#"muster_backup_task_{name}{{task="drill",guest="web1",remote=""}}"#),
+        )
+    };
+    assert_eq!((metric("failed"), cluster.instance("web1").proven_ms), (1.0, None));
+    let (_, page) = pages(&web, "reader", &[serde_json::json!(["/console/backups"])]).remove(0);
+    assert!(
+        ["Proven restore", "Failed or overdue", "no tables"].iter().all(|it| page.contains(it)),
+        "{page}"
+    );
+    assert_eq!(fs::read_to_string(seen).unwrap(), "web1 1\n");
+    assert_nothing_is_left(&cluster);
+
+    cluster.unscript(2, "backup-drill.d", "20-database");
+    cluster.ok("backup drill web1");
+    assert!(metric("failed") == 0.0 && metric("timestamp_seconds") > 1e9);
+    assert_nothing_is_left(&cluster);
+    cluster.ok("instance rename web1 www");
+    assert!(list(&cluster, "instance list", "proven_restore").starts_with(char::is_numeric));
+    cluster.ok("cluster verify");
+}
+
+#[test]
+fn a_drill_needs_no_quota_blocks_no_job_and_survives_its_master() {
+    let cluster = Cluster::up(2);
+    create(&cluster, 1);
+    cluster.ok("project add --quota instances=1 shop");
+    cluster.ok("instance modify --project shop -B protected=true web1");
+    cluster.ok("backup export -n node2 --incremental web1");
+    let held = cluster.dir().join("held");
+    cluster.script(
+        2,
+        "backup-drill.d",
+        "10-wait",
+        &format!("touch {0}; while [ -e {0} ]; do sleep 0.1; done", held.display()),
+    );
+    for passes in [false, true] {
+        let job = cluster.submit("backup drill web1");
+        wait_for("the script runs", || held.exists());
+        cluster.ok("instance add-tags web1 free");
+        cluster.gnt("cluster verify").does_not_say("ORPHAN");
+        if passes {
+            for verb in ["kill", "start"] {
+                cluster.devcluster(&[verb, "master"]).exits(0);
+            }
+        } else {
+            cluster.ok(&format!("job cancel --kill {job}"));
+        }
+        fs::remove_file(&held).unwrap();
+        assert_eq!((settle(&cluster, job), cluster.instance("web1").proven_ms.is_some()), (passes, passes));
+        assert_nothing_is_left(&cluster);
+    }
+}

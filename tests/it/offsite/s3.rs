@@ -1,0 +1,41 @@
+//! A real S3 server: `tests/storage/s3_lab.sh`.
+
+use std::{fs, process::Command};
+
+use super::vault::{LIMIT, Vault, script};
+use crate::cluster::{Output, start};
+
+pub(super) const CREDENTIALS: &str = "--credentials-file s3.env";
+
+pub(super) struct Server(tempfile::TempDir);
+
+impl Server {
+    /// Starts one, and describes a repository in its bucket `backups`.
+    pub(super) fn start() -> (Server, Vault) {
+        let (server, vault) = (Server(tempfile::tempdir().unwrap()), Vault::new());
+        server.control("start").exits(0);
+        fs::copy(server.0.path().join("s3.env"), vault.safe.path().join("s3.env")).unwrap();
+        let endpoint = fs::read_to_string(server.0.path().join("endpoint")).unwrap();
+        (server, Vault { location: format!("s3:http://{}/backups", endpoint.trim()), ..vault })
+    }
+
+    pub(super) fn control(&self, verb: &str) -> Output {
+        let mut command = Command::new(script("s3_lab.sh"));
+        command.arg(verb).arg(self.0.path());
+        start(command, "").finish_within(LIMIT)
+    }
+
+    /// Restricts the user to some of `read,write,delete`.
+    pub(super) fn allow(&self, operations: &str) {
+        let dir = self.0.path().display();
+        crate::storage_lab::sh(&format!(
+            "radosgw-admin -c {dir}/ceph.conf user modify --uid lab --op-mask {operations}"
+        ));
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.control("stop");
+    }
+}

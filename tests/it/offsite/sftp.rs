@@ -1,0 +1,61 @@
+//! A remote on a real SSH server.
+
+mod long {
+    use std::{
+        net::{TcpListener, TcpStream},
+        process::{Child, Command},
+    };
+
+    use crate::{
+        backups::create,
+        cluster::{Cluster, wait_for},
+        offsite::vault::{Vault, has_fuse, restored, use_restic_0_18},
+    };
+
+    struct Server(Child);
+
+    impl Drop for Server {
+        fn drop(&mut self) {
+            drop((self.0.kill(), self.0.wait()));
+        }
+    }
+
+    const KEYS: &str =
+        "mkdir -pm700 home/.ssh; ssh-keygen -qt ed25519 -N '' -f id; cp id.pub home/.ssh/authorized_keys
+        dropbearkey -t ed25519 -f host | sed -n 's/^ssh-/* &/p' >known; sed 's/^/* /' id.pub >unknown";
+
+    #[test]
+    fn sftp_works_with_both_releases_and_only_with_the_known_host_key() {
+        if !has_fuse() {
+            return;
+        }
+        if !rustix::process::geteuid().is_root() {
+            return crate::tools::not_run("an SFTP server: this needs root");
+        }
+        let (cluster, vault) = (Cluster::up(1), Vault::new());
+        vault.sh(&cluster, KEYS).exits(0);
+        let address = TcpListener::bind((cluster.address(1), 0)).unwrap().local_addr().unwrap();
+        // Only the server sees the other home directory.
+        let serve = format!(
+            "mount --bind home ~root && exec /usr/sbin/dropbear -FEs -r $PWD/host -P $PWD/pid -p {address}"
+        );
+        let _server = Server(
+            Command::new("unshare")
+                .args(["--mount", "sh", "-c", &serve])
+                .current_dir(&vault.safe)
+                .spawn()
+                .unwrap(),
+        );
+        wait_for("the server listens", || TcpStream::connect(address).is_ok());
+        let vault = Vault { location: format!("sftp://root@{address}/{}", vault.location), ..vault };
+        let (vault, content) =
+            (vault.add(&cluster, "--ssh-key-file id --known-hosts-file known"), create(&cluster, 1));
+        vault
+            .sh(&cluster, "gnt-backup remote modify --known-hosts-file unknown vault")
+            .exits(1)
+            .says(&["is not trusted"]);
+        cluster.ok("backup export -n node1 --remote vault web1");
+        use_restic_0_18(&cluster);
+        assert!(restored(&cluster, 1) == content);
+    }
+}
