@@ -30,6 +30,7 @@ mod parameters;
 mod placement;
 mod qmp;
 mod records;
+mod remotes;
 #[cfg(test)]
 mod replay;
 mod requests;
@@ -63,9 +64,10 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 33] = [
+pub const TARGETS: [Target; 34] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
+    Target { name: "remotes", read: remotes::read, seeds: remotes::seeds },
     Target { name: "ganeti", read: ganeti::read, seeds: ganeti::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },

@@ -1,0 +1,100 @@
+//! What a remote and its admin supply: locations, credentials, lists of snapshots, records, and archives of segments.
+
+use muster_core::{
+    model::backup::{Record, Retention, manifest},
+    offsite::{Backend, Catalog, Kind, Label, Location, Secrets, Segments},
+    ops::examples,
+};
+use muster_host::hex_of;
+use muster_noded::unpack_segments;
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use uuid::Uuid;
+
+const DISK: [u8; 512] = [7; 512];
+
+fn segment_name() -> String {
+    format!("00000000-{}", hex_of(&Sha256::digest(Sha256::digest(DISK))))
+}
+
+fn segments() -> Segments {
+    Segments { count: 1, sha256: hex_of(&Sha256::digest(segment_name() + "\n")) }
+}
+
+/// Returns whether an archive was accepted, which it may be only with the right data.
+fn unpack(archive: &[u8]) -> bool {
+    let mut found = Vec::new();
+    let is_accepted =
+        unpack_segments(archive, 512, &segments(), &mut |offset, data| found.push((offset, data.to_vec())));
+    assert!(!is_accepted || found == [(0, DISK.to_vec())], "wrong data was restored");
+    is_accepted
+}
+
+pub(crate) fn read(data: &[u8]) {
+    let text = String::from_utf8_lossy(data);
+    if let Some(Backend::Sftp(login)) = Location::parse(&text).as_ref().map(Location::backend) {
+        assert!(!login.contains([' ', '\'', '"', '\\', ',']), "{login} is one word of a command");
+    }
+    if let Ok(secrets) = Secrets::parse_credentials(&text) {
+        assert!(text.contains(&secrets.secret_access_key));
+    }
+    if let Ok((export, segments)) = Record::parse(&text, &crate::EXAMPLES[0].0.master, "/remote") {
+        assert_eq!(export.disks.len(), segments.len());
+    }
+    if let Ok(catalog) = Catalog::parse(&text) {
+        let expired = catalog.expired(Uuid::nil(), Retention { last: 1, daily: 1, weekly: 1, monthly: 1 });
+        assert!(expired.len() < catalog.backups.len().max(1));
+        let abandoned = catalog.abandoned(Uuid::nil(), u64::MAX);
+        assert!(catalog.backups.iter().flat_map(|it| &it.data).all(|it| !abandoned.contains(&it)));
+    }
+    unpack(data);
+}
+
+fn archive() -> Vec<u8> {
+    let (mut header, name) = ([0; 512], segment_name());
+    header[..name.len()].copy_from_slice(name.as_bytes());
+    header[124..128].copy_from_slice(b"1000");
+    let sum = header.iter().map(|byte| u32::from(*byte)).sum::<u32>() + 8 * 32;
+    header[148..154].copy_from_slice(format!("{sum:06o}").as_bytes());
+    [header, DISK].concat()
+}
+
+pub(crate) fn seeds() -> Vec<Vec<u8>> {
+    assert!(
+        unpack(&archive()) && !unpack(&archive()[..900]) && !unpack(&archive().repeat(2)) && !unpack(&[])
+    );
+    let (cluster, nil) = (examples::with_backups(), Uuid::nil());
+    let records = cluster.exports.values().filter_map(|it| {
+        Record::write(
+            &manifest::write(it, &cluster.instances[&it.instance]),
+            vec![segments(); it.disks.len()],
+        )
+        .ok()
+    });
+    let label = Label {
+        cluster: nil,
+        id: nil,
+        owner: nil,
+        name: "a".to_owned(),
+        project: None,
+        generation: 1,
+        created_ms: 1,
+        size_mib: 1,
+    };
+    let kinds =
+        [Kind::Data, Kind::Record("0".repeat(8).try_into().expect("it is an ID")), Kind::Configuration];
+    let listed = kinds.iter().zip(0..).map(
+        |(kind, id)| json!({ "id": format!("{id:08}"), "tags": Vec::from_iter(label.tags(kind).split(',')) }),
+    );
+    let texts = [
+        "s3:https://h:1/b/p",
+        "sftp://u@h:2//p",
+        "[a]\nexport AWS_ACCESS_KEY_ID=a\naws_secret_access_key = 'b'",
+    ];
+    let texts = texts
+        .map(str::to_owned)
+        .into_iter()
+        .chain(records)
+        .chain([json!(Vec::from_iter(listed)).to_string()]);
+    texts.map(String::into_bytes).chain([archive()]).collect()
+}
