@@ -214,6 +214,22 @@ async def reimport(soak, instance, _info):
             await register(soak, instance.name, soak.model.backups[uuid].content)
 
 
+@ACTIONS.entry(1)
+async def restore_from_remote(soak, instance, _info):
+    """Uploads a backup, and restores it in place. A restored configuration may lack the remote, or only read it."""
+    vault, modes = soak.cluster.dir / "vault", await soak.cluster.query("backup remote list -o mode")
+    if not modes:
+        await soak.jobs.run(f"backup remote add -n node1 --new-key {vault}.key vault {vault}")
+    elif modes[0]["mode"] == "read-only":
+        await soak.jobs.run("backup remote take-over -f vault")
+    uuid = await back_up(soak, instance, instance.random.choice(BACKUP_NODES), "--incremental", keep=3)
+    which = f"--remote vault --id {uuid} {instance.name}"
+    is_ready = uuid and await soak.jobs.run(f"backup upload {which}") and await stop(soak, instance)
+    if is_ready and await soak.jobs.run(f"backup restore -f {which}"):
+        soak.processes.poll()
+        instance.rewind(soak.model.backups[uuid].content)
+
+
 @ACTIONS.entry(2, COPIES)
 async def clone(soak, instance, _info):
     """Replaces an instance with a clone of it or of a snapshot, which must not depend on either."""
