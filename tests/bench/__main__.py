@@ -2,8 +2,9 @@
 
 small, large  an ext4 with 0.15 and 1.5 GiB of this host's /usr
 sparse        the small one on a disk of 2 TiB
+offsite       uploads of the large one, beside plain restic
 
-It needs QEMU, mke2fs and 7 GiB in TMPDIR. It exits with 1 if a step fails or a copy differs.
+It needs QEMU, mke2fs, restic and 10 GiB in TMPDIR. It exits with 1 if a step fails or a copy differs.
 """
 
 import argparse
@@ -16,6 +17,7 @@ import tempfile
 import time
 from pathlib import Path
 
+import offsite
 import processes
 from bench import HEADER, Bench
 
@@ -107,7 +109,7 @@ def measure(bench, case):
 
 def summarize(rows):
     print(f"{'':26}{'CPU : convert':>14}{'CPU s for holes':>17}")
-    for step in dict.fromkeys(name.split("/")[1] for name in rows):
+    for step in dict.fromkeys(name.split("/")[1] for name in rows if name.split("/")[0] in CASES):
         small, sparse, large = (rows.get(f"{case}/{step}") for case in CASES)
         ratio = f"{large['cpu'] / rows['large/convert']['cpu']:.2f}" if large else "-"
         holes = f"{sparse['cpu'] - small['cpu']:.2f}" if small and sparse else "-"
@@ -118,7 +120,7 @@ def summarize(rows):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--case", action="append", choices=CASES, help="may be repeated; by default all")
+    parser.add_argument("--case", action="append", choices=[*CASES, "offsite"], help="may be repeated; by default all")
     parser.add_argument("--programs", type=Path, default="target/release", help="the directory of Muster's programs")
     parser.add_argument("--json", type=Path, help="also write all figures to this file")
     arguments = parser.parse_args()
@@ -128,8 +130,11 @@ def main():
     bench.work.chmod(0o755)
     print(bench.run("qemu-img --version").splitlines()[0], HEADER, sep="\n")
     try:
-        for case in arguments.case or CASES:
-            measure(bench, case)
+        for case in arguments.case or [*CASES, "offsite"]:
+            if case == "offsite":
+                offsite.measure(bench)
+            else:
+                measure(bench, case)
     finally:
         shutil.rmtree(bench.work, ignore_errors=True)
     summarize(bench.rows)
