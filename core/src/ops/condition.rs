@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{Refusal, lookup};
 use crate::{
     model::{Cluster, NodeMode},
-    names::NodeName,
+    names::{InstanceName, NodeName},
 };
 
 /// A fact about the configuration on which a plan's edits rely.
@@ -16,11 +16,19 @@ pub enum Condition {
     InService(NodeName),
     /// The node has been lost without interruption, so it has received no degrade permit and started no guest.
     StillLost { node: NodeName, since_ms: u64 },
+    /// No instance has taken the name of a drill's, which the commit would remove.
+    NameIsFree(InstanceName),
 }
 
 impl Condition {
     pub(crate) fn check(&self, cluster: &Cluster) -> Result<(), Refusal> {
-        let (Condition::InService(name) | Condition::StillLost { node: name, .. }) = self;
+        let name = match self {
+            Condition::InService(name) | Condition::StillLost { node: name, .. } => name,
+            Condition::NameIsFree(name) if cluster.instances.contains_key(name) => {
+                return Err(Refusal::already_exists(format!("instance {name} was created in the meantime")));
+            }
+            Condition::NameIsFree(_) => return Ok(()),
+        };
         let node = lookup::node(cluster, name)?;
         let why = match self {
             Condition::InService(_) if *name == cluster.master => "is the master",
@@ -30,7 +38,7 @@ impl Condition {
             Condition::StillLost { since_ms, .. } if node.lost_since_ms() != Some(*since_ms) => {
                 "has returned or was modified in the meantime"
             }
-            Condition::InService(_) | Condition::StillLost { .. } => return Ok(()),
+            Condition::InService(_) | Condition::StillLost { .. } | Condition::NameIsFree(_) => return Ok(()),
         };
         Err(Refusal::wrong_state(format!("node {name} {why}")))
     }

@@ -93,3 +93,41 @@ fn a_drill_needs_no_quota_blocks_no_job_and_survives_its_master() {
         assert_nothing_is_left(&cluster);
     }
 }
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_drill_spares_an_instance_that_takes_its_name_and_is_repaired_after_its_nodes_death() {
+        let cluster = Cluster::up(2);
+        create(&cluster, 1);
+        cluster.ok("backup export -n node2 --incremental web1");
+        let held = cluster.dir().join("held");
+        cluster.script(
+            2,
+            "backup-drill.d",
+            "10-wait",
+            &format!("touch {0}; while [ -e {0} ]; do sleep 0.1; done", held.display()),
+        );
+        let start = || {
+            let job = cluster.submit("backup drill web1");
+            wait_for("the script runs", || held.exists());
+            job
+        };
+        let job = start();
+        let log = cluster.ok(&format!("job info {job}")).stdout;
+        let name = &log[log.find("drill-").unwrap()..][..14];
+        cluster.ok(&format!("instance add -t diskless -n node1 -o none {name}"));
+        fs::remove_file(&held).unwrap();
+        assert!(!settle(&cluster, job));
+        cluster.ok(&format!("instance remove -f {name}"));
+
+        let job = start();
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        cluster.begin(&format!("job wait {job}")).finish_within(crate::offsite::vault::LIMIT).exits(1);
+        fs::remove_file(&held).unwrap();
+        cluster.devcluster(&["start", "node2"]).exits(0);
+        assert!(!settle(&cluster, job));
+        assert_nothing_is_left(&cluster);
+    }
+}

@@ -16,9 +16,9 @@ use crate::{
     names::{InstanceName, NodeName, RemoteName},
     offsite::{OffsiteChange, Proof},
     ops::{
-        BackupChoice, CheckInput, ImportSource, Inquiry, InstanceAdd, KnownName, ObjectKind, Omitted,
-        Operation, PlacementOptions, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
-        lookup,
+        BackupChoice, CheckInput, Condition, ImportSource, Inquiry, InstanceAdd, KnownName, ObjectKind,
+        Omitted, Operation, PlacementOptions, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
+        examples, lookup,
         mirror::mirroring::{self, StartOptions},
         plan_parts, volumes,
     },
@@ -90,8 +90,7 @@ impl BackupDrill {
 
     /// Describes the temporary instance as an import.
     fn creation(&self, given: CheckInput<'_>, source: &ImportSource) -> Result<InstanceAdd, Refusal> {
-        // With all of the UUID, no instance that the commit would replace can have the name.
-        let name = format!("drill-{}", given.context.seed.simple());
+        let name = format!("drill-{:08x}", given.context.seed.as_fields().0);
         let template =
             self.pool.as_ref().map_or(Ok(DiskTemplate::File), |it| template_of(given.cluster, it))?;
         Ok(InstanceAdd {
@@ -187,6 +186,7 @@ impl Operation for BackupDrill {
         // As the first step, it also fails on a node of an older release before anything is restored.
         let drop_logs = plan_parts::backup(node, BackupCall::DropLogs { instance: guest.uuid });
         let mut plan = Plan::new().step(drop_logs.clone(), drop_logs.clone());
+        plan.condition = Some(Condition::NameIsFree(guest.name.clone()));
         plan = guest.disks.iter().fold(plan, |plan, disk| volumes::plan_disk(plan, guest, disk));
         plan = source.plan_images(plan, cluster, export, guest);
         plan = mirroring::plan_start(
