@@ -232,9 +232,6 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, m
         let (view, job, node) = (handle.view.clone(), id.job, call.node().cloned());
         let (started, estimator) = (Instant::now(), Mutex::new(Estimator::default()));
         let shows_text = call.explains_waits();
-        // The user of an export with an upload follows the parent.
-        let parent = call.remote_mut().and_then(|_| view.job(view.job(job)?.job.submission.parent?));
-        let parent = parent.filter(|it| it.job.awaits_children()).map(|it| it.job.id());
         Arc::new(move |progress| {
             let step = match shows_text {
                 true => {
@@ -244,8 +241,10 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, m
             };
             let percent = progress.percent;
             let copy = progress.copy.map(|copy| lock(&estimator).estimate(started.elapsed(), copy));
-            let shown = Progress { step, node: node.clone(), percent, copy, reported: Instant::now() };
-            parent.into_iter().chain([job]).for_each(|job| view.progress(job, shown.clone()));
+            view.progress(
+                job,
+                Progress { step, node: node.clone(), percent, copy, reported: Instant::now() },
+            );
         })
     };
     let answer: CallAnswer = match call {

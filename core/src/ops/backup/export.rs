@@ -43,7 +43,7 @@ pub struct BackupExport {
     /// Adds an incremental generation that belongs to this schedule, and applies its retention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<ScheduleName>,
-    /// Adds an incremental generation, and waits for the job that uploads it to this remote.
+    /// Adds an incremental generation, and a job that uploads it to this remote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remote: Option<RemoteName>,
     #[serde(default, skip_serializing_if = "ExportContext::is_empty")]

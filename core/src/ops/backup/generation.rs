@@ -15,7 +15,7 @@ use crate::{
         backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention, manifest},
     },
     names::GenerationName,
-    ops::{BackupUpload, CheckInput, FollowUp, Plan, Refusal, lookup, plan_parts},
+    ops::{BackupUpload, CheckInput, Plan, Refusal, lookup, plan_parts},
     params::{Overrides, Params},
     text,
 };
@@ -107,13 +107,7 @@ fn plan_upload(mut plan: Plan, op: &BackupExport, Checked { export, older, .. }:
     let skipped = older.iter().filter(|it| it.pending_upload().is_some());
     plan.warnings.extend(skipped.map(|it| format!("{} is pruned before it was uploaded", it.describe())));
     let Some(remote) = op.remote.clone() else { return plan };
-    let upload = BackupUpload {
-        node: Some(op.node.clone()),
-        generation: export.number(),
-        ..BackupUpload::new(op.instance.clone(), remote)
-    };
-    let follow_up = FollowUp { assumes: Some(vec![op.clone().into()]), ..FollowUp::new(upload) };
-    Plan { follow_ups: vec![follow_up], awaits_follow_ups: true, ..plan }
+    plan.then(BackupUpload { id: Some(export.uuid), ..BackupUpload::new(op.instance.clone(), remote) })
 }
 
 /// Returns the new generation, and those that it prunes.
