@@ -45,6 +45,7 @@ pub(crate) mod mirrors;
 pub(crate) mod monitor;
 pub mod notifications;
 pub(crate) mod offsite;
+mod offsite_attempts;
 pub(crate) mod pools;
 pub(crate) mod problems;
 pub(crate) mod reconcile;

@@ -43,7 +43,7 @@ pub(crate) struct LeaderState {
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) recovery: Arc<Recovery>,
     pub(crate) backups: Arc<Scheduler>,
-    pub(crate) offsite: super::offsite::Attempts,
+    pub(crate) offsite: super::offsite_attempts::Attempts,
     pub(crate) store: PathBuf,
     pub(crate) problems: Arc<Problems>,
     pub(crate) notifier: Arc<Notifier>,

@@ -13,6 +13,6 @@ pub(crate) use self::{
     access::{add_secrets, list, read_backup},
     configuration::send_configuration,
     drill_scripts::run_drill_scripts,
-    reconciler::{Attempts, keep, survey},
+    reconciler::{keep, survey},
     tasks::Task,
 };

@@ -1,8 +1,8 @@
 //! The loop that submits uploads, drills and upkeep, and notes their failures.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    collections::BTreeSet,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -22,6 +22,7 @@ use crate::{
     driver::Request,
     leader::{
         backups::{BackupStatus, Failure},
+        offsite_attempts::Seen,
         reconcile::{Backoff, BusyInstances, Schedule, Submitter, fresh_states, outcome, routine},
         state::LeaderState,
     },
@@ -35,16 +36,6 @@ const RETRIES: Schedule = Schedule { first: Duration::from_secs(15), max: Durati
 const DRILL_RETRIES: Schedule =
     Schedule { first: Duration::from_secs(900), max: Duration::from_secs(24 * 3600) };
 
-#[derive(Debug, Default)]
-struct Seen {
-    /// The jobs whose outcome has not been seen yet.
-    jobs: BTreeMap<u64, TaskKey>,
-    failures: BTreeMap<TaskKey, Failure>,
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Attempts(Mutex<Seen>);
-
 fn unfinished(term: &LeaderState) -> Vec<Arc<Job>> {
     let jobs = term.handle.view.jobs().into_iter().map(|view| view.job);
     jobs.filter(|job| !job.is_unlocked() && !job.submission.dry_run).collect()
@@ -52,15 +43,6 @@ fn unfinished(term: &LeaderState) -> Vec<Arc<Job>> {
 
 fn request(next: &Next) -> Request {
     routine(next.op.clone(), "it is due: see gnt-backup status".to_owned())
-}
-
-impl Attempts {
-    /// Follows a user's job once it makes a call, so that a mistake in its command does not count as a failure.
-    pub(crate) fn follow(&self, cluster: &Cluster, job: &Job) {
-        if let Some(key) = TaskKey::of(cluster, &job.submission.op).filter(|_| !job.committed) {
-            lock(&self.0).jobs.insert(job.id(), key);
-        }
-    }
 }
 
 /// Returns the state of every task.
