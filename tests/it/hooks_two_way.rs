@@ -337,6 +337,9 @@ fn scripts_of_events_and_of_syncs_see_what_is_documented() {
     cluster.gnt("instance console --log web1").says(&["has no log"]);
     cluster.script(2, "node-roll.d", DUMP, &dump_body(&cluster.dumps()));
     cluster.ok("cluster roll -f node2");
+    cluster.ok("instance add -t file -s 1M -n node1 -o none --no-start db1");
+    cluster.ok("backup export -n node1 --incremental db1");
+    cluster.ok("backup drill db1");
     change_facts(&cluster, 2);
     let source = cluster.dir().join("hooks-source/lib");
     fs::create_dir_all(&source).unwrap();
