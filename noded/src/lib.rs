@@ -36,6 +36,7 @@ mod process;
 mod program_log;
 mod progress;
 pub mod qmp;
+mod restic;
 #[cfg(test)]
 mod samples;
 mod seed;

@@ -11,7 +11,6 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::{
-    backup::offsite::Workspace,
     call_registry::{NodeAnswer, NodeCalls, NodeProgress},
     captures::ActiveCaptures,
     console_sessions::ConsoleSessions,
@@ -27,6 +26,7 @@ use crate::{
     network::configure_site_script,
     os::{OsError, Oses},
     os_sources::OsSources,
+    restic::Workspace,
     serving::{Serving, ServingError},
     share::{Heartbeats, ShareProbe},
     storage::{DiskStores, ExportStore, StorageError, file_exports},

@@ -22,7 +22,7 @@ pub(crate) enum BackupError {
     #[error("{0}")]
     Refused(String),
     #[error("{message}")]
-    Restic { cause: Option<super::offsite::Cause>, message: String },
+    Restic { cause: Option<crate::restic::Cause>, message: String },
     #[error("could not read the disk")]
     Read(#[source] io::Error),
     #[error(transparent)]

@@ -110,7 +110,12 @@ impl Reader {
             }
             BackupImage::Remote { remote, snapshot, index, segments, .. } => {
                 let disk = (snapshot.clone(), *index);
-                Ok(download::reader(node.restic.clone(), remote.clone(), disk, length, segments.clone()))
+                let (workspace, remote, segments) = (node.restic.clone(), remote.clone(), segments.clone());
+                let data_bytes = Some(download::data_bytes(&segments, length));
+                let read: ReadFn = Box::new(move |_, sink| {
+                    download::read(&workspace, &remote, disk, length, &segments, sink)
+                });
+                Ok(Reader { length, data_bytes, stamp: None, read })
             }
             BackupImage::Baseline { .. } => Err(BackupError::Refused("a baseline cannot be read".to_owned())),
         }

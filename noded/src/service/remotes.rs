@@ -8,9 +8,10 @@ use tonic::Status;
 
 use super::task_status;
 use crate::{
-    backup::{BackupError, offsite::Workspace},
+    backup::{BackupError, offsite::queries},
     cancel::Cancel,
     copying::endpoint::image_status,
+    restic::Workspace,
 };
 
 /// Each restic may load a repository's index into memory.
@@ -29,10 +30,10 @@ pub(super) async fn query(
         if let Some(snapshot) = record {
             return Ok(v1::QueryRemoteResponse {
                 list: None,
-                record: workspace.record(&remote, snapshot, cancel)?,
+                record: queries::record(&workspace, &remote, snapshot, cancel)?,
             });
         }
-        let catalog = workspace.catalog(&remote, &tags, cancel)?;
+        let catalog = queries::catalog(&workspace, &remote, &tags, cancel)?;
         if catalog.backups.len() > BACKUPS_MAX {
             return Err(BackupError::Refused(format!(
                 "it has more than {BACKUPS_MAX} backups: specify --instance"
@@ -59,5 +60,5 @@ pub(super) async fn stage(
 ) -> Result<(), Status> {
     let remote = offsite::remote_name(request.remote)?;
     let staged = spawn_blocking(move || workspace.stage(&remote, request.offset, &request.data)).await;
-    staged.map_err(|error| task_status(&error))?.map_err(|error| image_status(&error))
+    staged.map_err(|error| task_status(&error))?.map_err(|error| image_status(&error.into()))
 }

@@ -1,6 +1,6 @@
 //! Reads a disk from a remote, as the tar stream of its segments. It needs no local space, and writes nothing there.
 
-use std::{cell::RefCell, collections::BTreeMap, io::Read, sync::Arc};
+use std::{cell::RefCell, collections::BTreeMap, io::Read};
 
 use muster_core::{
     model::Export,
@@ -8,7 +8,6 @@ use muster_core::{
 };
 
 use super::{
-    Workspace, fuse,
     process::read_error,
     restic::Restic,
     segments::{self, SEGMENT},
@@ -16,10 +15,10 @@ use super::{
 use crate::{
     backup::{
         BackupError, CHUNK_LEN, CountingSink, Result,
-        streams::Reader,
         sums::{OF_ZEROS, checksum},
     },
     cancel::Cancel,
+    restic::{DISKS, Workspace},
 };
 
 fn damaged(why: &str) -> BackupError {
@@ -68,42 +67,41 @@ fn unpack(archive: impl Read, disk_bytes: u64, expected: &Segments, sink: Counti
     }
 }
 
-/// Returns a reader that starts restic when it is used. Without a stamp, it is always used from the start.
-pub(in crate::backup) fn reader(
-    workspace: Arc<Workspace>,
-    remote: Box<RemoteAccess>,
+pub(in crate::backup) fn data_bytes(segments: &Segments, length: u64) -> u64 {
+    segments.count.saturating_mul(SEGMENT).min(length)
+}
+
+/// Passes on a disk from its start.
+pub(in crate::backup) fn read(
+    workspace: &Workspace,
+    remote: &RemoteAccess,
     (snapshot, index): (SnapshotId, usize),
     length: u64,
-    expected: Segments,
-) -> Reader {
-    let data_bytes = Some(expected.count.saturating_mul(SEGMENT).min(length));
-    let read = move |_, sink: CountingSink<'_>| {
-        let (state, never) = (RefCell::new((0, sink)), Cancel::default());
-        // The sink ends a canceled copy, and tells the target that this node is alive.
-        let tick = || {
-            let (position, sink) = &mut *state.borrow_mut();
-            sink(*position, &[], 0)
-        };
-        let (restic, path) = (
-            Restic::new(&workspace, &remote, &never)?,
-            format!("/{}/{}", fuse::DISKS, Export::disk_name(index)),
-        );
-        // With its cache, a drill could pass on metadata that the remote has lost.
-        let mut run =
-            restic.start(&["dump", "--no-lock", "--no-cache", snapshot.as_str(), &path], None, &tick)?;
-        let unpacked = unpack(&mut run, length, &expected, &mut |offset, data, read| {
-            let (position, sink) = &mut *state.borrow_mut();
-            *position = offset + crate::image::bytes_u64(read);
-            sink(offset, data, read)
-        });
-        // If restic has failed, its error explains the short archive.
-        let rest = std::io::copy(&mut (&mut run).take(SEGMENT), &mut std::io::sink());
-        if unpacked.is_ok() || (rest.is_ok() && run.has_ended()) {
-            run.finish(&[0])?;
-        }
-        unpacked
+    expected: &Segments,
+    sink: CountingSink<'_>,
+) -> Result<()> {
+    let (state, never) = (RefCell::new((0, sink)), Cancel::default());
+    // The sink ends a canceled copy, and tells the target that this node is alive.
+    let tick = || {
+        let (position, sink) = &mut *state.borrow_mut();
+        sink(*position, &[], 0)
     };
-    Reader { length, data_bytes, stamp: None, read: Box::new(read) }
+    let (restic, path) =
+        (Restic::new(workspace, remote, &never)?, format!("/{}/{}", DISKS, Export::disk_name(index)));
+    // With its cache, a drill could pass on metadata that the remote has lost.
+    let mut run =
+        restic.start(&["dump", "--no-lock", "--no-cache", snapshot.as_str(), &path], None, &tick)?;
+    let unpacked = unpack(&mut run, length, expected, &mut |offset, data, read| {
+        let (position, sink) = &mut *state.borrow_mut();
+        *position = offset + crate::image::bytes_u64(read);
+        sink(offset, data, read)
+    });
+    // If restic has failed, its error explains the short archive.
+    let rest = std::io::copy(&mut (&mut run).take(SEGMENT), &mut std::io::sink());
+    if unpacked.is_ok() || (rest.is_ok() && run.has_ended()) {
+        run.finish(&[0])?;
+    }
+    unpacked
 }
 
 /// Unpacks an archive without a daemon, for the fuzz target. Returns whether it is complete.

@@ -17,17 +17,14 @@ use fuser::{
 };
 use muster_core::model::Export;
 use muster_host::{lock, make_private_dir};
-use rustix::mount::{UnmountFlags, unmount};
 
 use super::segments::{self, Disk};
 use crate::{
     backup::{BackupError, Result},
     image::bytes_u64,
-    storage::Tool,
+    restic::DISKS,
 };
 
-/// The mount point in restic's working directory, and so the top of each snapshot.
-pub(super) const DISKS: &str = "disks";
 /// The segments of one GiB share a directory.
 const PER_DIRECTORY: u64 = 256;
 /// restic reads two files at a time.
@@ -214,13 +211,4 @@ pub(super) fn mount(
             "an upload needs /dev/fuse, and without root also fuse3: cannot mount: {error}"
         ))
     })
-}
-
-/// Removes the mount that a dead daemon may have left in a directory.
-pub(super) fn detach(directory: &Path) {
-    let path = directory.join(DISKS);
-    if unmount(&path, UnmountFlags::DETACH) == Err(rustix::io::Errno::PERM) {
-        let words = ["fusermount3", "-uz", &path.to_string_lossy()];
-        let _the_removal_reports_it = Tool::unlocked(Duration::from_secs(10), words[0], &words).run();
-    }
 }

@@ -14,8 +14,10 @@ use rustix::{
     process::{Signal, kill_process, kill_process_group},
 };
 
-use super::messages::Messages;
-use crate::backup::{BackupError, Result};
+use crate::{
+    backup::{BackupError, Result},
+    restic::Messages,
+};
 
 const POLL_PERIOD: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 /// Reading so much, from anywhere, counts as progress.

@@ -11,14 +11,11 @@ use muster_core::offsite::{Backend, Catalog, RemoteAccess};
 use muster_host::{Command, MODE_PRIVATE, OpenFiles, failed, make_private_dir, write_atomic};
 use tempfile::TempDir;
 
-use super::{
-    Workspace,
-    messages::Cause,
-    process::{Run, Tick, pipe, read_error},
-};
+use super::process::{Run, Tick, pipe, read_error};
 use crate::{
     backup::{BackupError, Result, error::check_cancel},
     cancel::Cancel,
+    restic::{Cause, Workspace},
 };
 
 /// Room for the list of 100,000 backups.

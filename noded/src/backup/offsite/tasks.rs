@@ -9,10 +9,11 @@ use muster_core::{
 use muster_host::{failed, remove_file};
 use uuid::Uuid;
 
-use super::{Cause, restic::Restic, upload::upload};
+use super::{restic::Restic, upload::upload};
 use crate::{
     backup::{BackupError, Result, directory::Directory},
     node::Node,
+    restic::Cause,
     storage::Task,
 };
 

@@ -28,6 +28,7 @@ use super::{
 use crate::{
     backup::{BackupError, Result, chain::Chain, directory::Directory, error::check_cancel, generations},
     progress::{ProgressFn, copied_data},
+    restic::DISKS,
     storage::MIB,
 };
 
@@ -60,15 +61,8 @@ impl Upload<'_> {
     fn round(&self, parent: Option<&SnapshotId>, length: Duration) -> Result<(SnapshotId, bool)> {
         *lock(&self.round) = Round { length, ..Round::default() };
         let parent = parent.map_or("--force".to_owned(), |id| format!("--parent={}", id.as_str()));
-        let words = [
-            "backup",
-            "--json",
-            "--ignore-inode",
-            &parent,
-            "--tag",
-            &self.label.tags(&Kind::Data),
-            fuse::DISKS,
-        ];
+        let words =
+            ["backup", "--json", "--ignore-inode", &parent, "--tag", &self.label.tags(&Kind::Data), DISKS];
         let tick = || lock(&self.round).error.take().map_or_else(|| check_cancel(self.restic.cancel), Err);
         let (mut run, mut saved) = (self.restic.start(&words, None, &tick)?, None);
         for line in BufReader::new(&mut run).lines() {

@@ -58,15 +58,15 @@ const CAUSES: [(Cause, &str, &str); 8] = [
 
 /// The end of restic's standard error.
 #[derive(Debug, Default)]
-pub(super) struct Messages {
+pub(crate) struct Messages {
     partial: Vec<u8>,
     lines: VecDeque<String>,
     /// The number of requests that restic has had to repeat.
-    pub(super) retries: u64,
+    pub(crate) retries: u64,
 }
 
 impl Messages {
-    pub(super) fn add(&mut self, bytes: &[u8], redact: impl Fn(&str) -> String) {
+    pub(crate) fn add(&mut self, bytes: &[u8], redact: impl Fn(&str) -> String) {
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
             self.partial.extend(part.iter().take(LINE_BYTES_MAX - self.partial.len()));
             if part.ends_with(b"\n") {
@@ -96,7 +96,7 @@ impl Messages {
     }
 
     /// Returns the cause, and a message that starts with it or else with `fallback`.
-    pub(super) fn explain(&self, fallback: &str) -> (Option<Cause>, String) {
+    pub(crate) fn explain(&self, fallback: &str) -> (Option<Cause>, String) {
         let mut lines = Vec::from(self.lines.clone());
         // Without paths and URLs, in which any word can occur.
         let words = lines.iter().flat_map(|line| line.split(' ')).filter(|word| !word.contains('/'));
