@@ -83,7 +83,9 @@ pub(crate) fn is_back(cluster: &Cluster, name: &str) {
     });
 }
 
-/// Returns the time from the end of one job to the submission of another, in milliseconds.
+/// Returns the time from the outcome of one job to the submission of another, in milliseconds. The watcher's pauses
+/// begin with the outcome, which is known before the post hooks have run and the job has ended.
 fn gap_ms(earlier: &v1::Job, later: &v1::Job) -> u64 {
-    later.submitted_ms.saturating_sub(earlier.ended_ms.unwrap())
+    let times = earlier.timings.unwrap();
+    later.submitted_ms.saturating_sub(earlier.started_ms.unwrap() + times.pre_ms() + times.steps_ms())
 }
