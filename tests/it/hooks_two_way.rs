@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Operations of both versions, each on what the ones before have left.
-const BOTH: [&str; 20] = [
+const BOTH: [&str; 22] = [
     "instance add -t mirror -n node1:node2 -s 2M --swap-size 1M -m 64M -i 10.1.2.3 -o none web1",
     "instance add -t diskless -n node2 -m 64M -o none --no-start null1",
     "refused: instance start web9",
@@ -39,6 +39,8 @@ const BOTH: [&str; 20] = [
     "instance snapshot create web2",
     "instance snapshot rollback -f web2",
     "instance snapshot remove web2",
+    "backup export -n node1 --incremental web2",
+    "backup restore -f web2",
     "instance remove -f web1",
     "instance remove -f null1",
     "node remove node3",
