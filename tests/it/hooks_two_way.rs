@@ -76,13 +76,14 @@ const NEWER: [&str; 25] = [
 ];
 
 /// The end of a cluster, in version 2.
-const END: [&str; 7] = [
+const END: [&str; 8] = [
     "instance remove -f own2",
     "instance remove -f web2",
     "node modify -C no node2",
     "cluster rename -f prod",
     "node remove node2",
     "backup remove -n node1 web1",
+    "backup remove --all -n node1 web2",
     "cluster destroy -f prod",
 ];
 
