@@ -1,4 +1,4 @@
-"""Compares uploads to a remote with plain restic on the same images. See docs/offsite-backups.md, "Cost"."""
+"""Compares uploads to a remote with plain restic on the same images."""
 
 UPLOAD = "gnt backup upload --remote vault"
 EXPORT = "gnt backup export -n node3 --incremental"
