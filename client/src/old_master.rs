@@ -59,7 +59,15 @@ pub(crate) async fn adapted(master: &Master, request: SubmitRequest) -> Result<S
 
 /// Names the fields that are set, and that a master of 0.2.0 would skip.
 fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
+    let is_remote = |op: &v1::InstanceAdd| op.source.as_ref().is_some_and(|it| it.remote.is_some());
     let own = match request.operation.as_ref().and_then(|it| it.operation.as_ref()) {
+        Some(Operation::InstanceAdd(op)) if is_remote(op) => Some("remote"),
+        Some(Operation::InstanceMultiAlloc(op)) if op.instances.iter().any(is_remote) => Some("remote"),
+        Some(Operation::BackupExport(op)) => op.remote.as_ref().map(|_| "remote"),
+        Some(
+            Operation::ScheduleAdd(v1::ScheduleAdd { settings: Some(settings), .. })
+            | Operation::ScheduleModify(v1::ScheduleModify { settings: Some(settings), .. }),
+        ) => schedule_field_of_0_3_0(settings),
         Some(
             Operation::InstanceAdd(v1::InstanceAdd { project: Some(_), .. })
             | Operation::InstanceModify(v1::InstanceModify { project: Some(_), .. })
@@ -96,6 +104,20 @@ fn fields_of_0_3_0(request: &SubmitRequest) -> Vec<&'static str> {
     };
     let bandwidth = (request.copy_bandwidth > 0).then_some("copy_bandwidth");
     own.into_iter().chain(bandwidth).chain(request.precondition.as_ref().map(|_| "precondition")).collect()
+}
+
+fn schedule_field_of_0_3_0(settings: &v1::ScheduleSettings) -> Option<&'static str> {
+    let fields = [
+        ("time_zone", settings.time_zone.is_some()),
+        ("every_ms", settings.every_ms.is_some()),
+        ("keep_last", settings.keep_last.is_some()),
+        ("remote", settings.remote.is_some()),
+        ("drill_every_ms", settings.drill_every_ms.is_some()),
+        ("drill_node", settings.drill_node.is_some()),
+        ("drill_pool", settings.drill_pool.is_some()),
+        ("drill_timeout_ms", settings.drill_timeout_ms.is_some()),
+    ];
+    fields.into_iter().find_map(|(name, is_set)| is_set.then_some(name))
 }
 
 /// Replaces the fields that a master before 0.3.0 can do without.
@@ -202,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn clones_limits_and_the_uuid_of_a_backup_need_release_0_3_0() {
+    fn clones_limits_remotes_and_the_uuid_of_a_backup_need_release_0_3_0() {
         let fields = |operation, copy_bandwidth| {
             let operation = Some(v1::Operation { operation: Some(operation) });
             fields_of_0_3_0(&SubmitRequest { operation, copy_bandwidth, ..Default::default() })
@@ -215,6 +237,17 @@ mod tests {
         let defaults = Some(v1::DefaultsChange { copy_bandwidth: Some(5), ..Default::default() });
         let modify = v1::ClusterModify { defaults, ..Default::default() };
         assert_eq!(fields(Operation::ClusterModify(modify), 0), ["defaults.copy_bandwidth"]);
+        for (remote, expected) in [(None, vec![]), (Some("vault".to_owned()), vec!["remote"])] {
+            let source = Some(v1::ImportSource { remote: remote.clone(), ..Default::default() });
+            let settings = Some(v1::ScheduleSettings { remote: remote.clone(), ..Default::default() });
+            for operation in [
+                Operation::InstanceAdd(v1::InstanceAdd { source, ..Default::default() }),
+                Operation::ScheduleModify(v1::ScheduleModify { settings, ..Default::default() }),
+                Operation::BackupExport(v1::BackupExport { remote, ..Default::default() }),
+            ] {
+                assert_eq!(fields(operation, 0), expected);
+            }
+        }
     }
 
     #[test]

@@ -29,12 +29,14 @@ fn skipped_by(release: &str) -> BTreeSet<String> {
 #[test]
 fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
     let handled = [
+        "BackupExport.remote",
         "BackupRemove.uuid",
         "ClientCertificateSign.project",
         // Without it, that master refuses the user data.
         "CloudInitChange.any_user_data",
         "DefaultsChange.copy_bandwidth",
         "DisksReplace.auto",
+        "ImportSource.remote",
         "InstanceAdd.clone_of",
         "InstanceAdd.notes",
         "InstanceAdd.project",
@@ -45,6 +47,14 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         "NetworkAdd.spoof_filter",
         "NetworkModify.spoof_filter",
         "OsAdd.source_sha256",
+        "ScheduleSettings.drill_every_ms",
+        "ScheduleSettings.drill_node",
+        "ScheduleSettings.drill_pool",
+        "ScheduleSettings.drill_timeout_ms",
+        "ScheduleSettings.every_ms",
+        "ScheduleSettings.keep_last",
+        "ScheduleSettings.remote",
+        "ScheduleSettings.time_zone",
         "SubmitRequest.copy_bandwidth",
         "SubmitRequest.precondition",
     ];
