@@ -77,12 +77,12 @@ fn the_configuration_comes_back(has_keys: bool) {
     // The daemons of a test cluster are no services.
     let host = r#"systemctl() { muster-devcluster ${1/stop/kill} master; }
         muster-masterd() { command muster-masterd --config $MUSTER_DIR/node1/masterd.toml "$@"; }
-        sync_hooks() { echo "hooks_source = '$PWD/$1'" >>$MUSTER_DIR/node1/masterd.toml; systemctl stop; systemctl start; gnt-hooks sync; }"#;
+        sync_hooks() { sed -i "/^hooks_source/c hooks_source = '$PWD/$1'" $MUSTER_DIR/node1/masterd.toml; systemctl stop; systemctl start; gnt-hooks sync; }"#;
     let sh = |cluster: &Cluster, lines: &str| vault.sh(cluster, &format!("{host}\n{lines}")).exits(0);
     sh(
         &old,
-        r"mkdir -p site/instance-remove-pre.d; printf '#!/bin/sh\necho kept; exit 1\n' >site/deny; chmod +x site/deny
-        ln -s ../deny site/instance-remove-pre.d/10-deny; sync_hooks site
+        r"mkdir -p site/{lib,instance-remove-pre.d}; printf '#!/bin/sh\necho kept; exit 1\n' >site/lib/deny; chmod +x site/lib/deny
+        ln -s ../lib/deny site/instance-remove-pre.d/10-deny; sync_hooks site
         gnt-backup export -n node1 --remote vault web1; gnt-backup remote save-config vault; gnt-cluster export-keys prod-keys",
     );
     drop(old);
@@ -99,9 +99,10 @@ fn the_configuration_comes_back(has_keys: bool) {
         new.gnt("backup remote backups vault").exits(1).says(&["lacks its key"]);
         sh(&new, &step(1).replace("--credentials-file s3.env", ""));
     }
-    sh(&new, "sync_hooks hooks");
+    let synced = vault.sh(&new, &format!("{host}\nsync_hooks hooks"));
+    synced.exits(1).says(&["node1: updated", "node2: unreachable"]);
     new.join(2);
-    sh(&new, &step(2));
+    sh(&new, &step(2).replace("--adopt", "--adopt || [ $? = 1 ]")).says(&["web1: missing"]);
     assert!(disks(&new, "web1") == content);
     assert_eq!(identity(&new), before);
     new.gnt("instance remove -f web1").exits(1).says(&["10-deny", "kept"]);
