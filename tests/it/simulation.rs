@@ -354,7 +354,9 @@ mod labs {
                       BACKUP_VERIFY BACKUP_REMOVE NODE_MAINTENANCE CLUSTER_ROLL NODE_ROLL MASTER_FAILOVER";
         wanted.extend(operations.split(' ').map(|operation| format!("OP_{operation} success")));
         wanted.retain(|name| !summary.outcomes.contains_key(name));
-        assert!(wanted.is_empty(), "{wanted:?} are not among {:#?}", summary.outcomes);
+        // The simulator models neither remotes nor drills. Only `offsite::kills` and `offsite::drills` interrupt these calls.
+        let not_simulated = ["call backup remote", "call backup await_agent", "call backup drop_logs"];
+        assert_eq!(wanted, not_simulated, "missing from {:#?}", summary.outcomes);
     }
 }
 
