@@ -1,4 +1,4 @@
-//! What a remote and its admin supply: locations, credentials, lists of snapshots, records, and archives of segments.
+//! Input from a remote and its admin: locations, credentials, lists of snapshots, records, and archives of segments.
 
 use muster_core::{
     model::backup::{Record, Retention, manifest},
