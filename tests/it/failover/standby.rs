@@ -10,11 +10,11 @@ use crate::certificates::remote;
 use crate::cluster::{Cluster, devcluster_program, run, wait_for};
 use crate::tools::not_run;
 
-/// Commands that show, by what they show first.
+/// Queries whose output only a job changes. The default fields of `node list` include free space and the log position.
 const SHOWS: [&str; 8] = [
     "cluster getmaster",
     "cluster info",
-    "node list",
+    "node list -o name,role,pinst_cnt",
     "instance list",
     "job list",
     "group list",
