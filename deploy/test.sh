@@ -148,6 +148,7 @@ if [ -n "${MUSTER_TEST_LONG-}" ]; then
     cargo run --release -p muster-tests --bin sim -- --seeds 6000 --waits
     cargo run --release -p muster-tests --bin sim -- --seeds 6000 --waits --placement
     cargo run --release -p muster-tests --bin sim -- --seeds 1000 --storage --events 600 --faults 80 --deaths 10
+    cargo run --release -p muster-tests --bin sim -- --seeds 1000 --storage --offsite --events 600 --faults 80 --deaths 10
     cargo run --release -p muster-tests --bin sim -- --seeds 10000 --recovery
 fi
 if [ -s "$MUSTER_NOT_RUN" ]; then

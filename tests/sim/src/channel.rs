@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use muster_core::calls::{CallAnswer, MasterCall, Output};
+use muster_core::calls::{BackupImage, CallAnswer, Image, MasterCall, Output};
 
 use super::{
     event::{Answer, Caller, Delivery, Event, NodeId, Request},
@@ -304,6 +304,8 @@ impl Simulation {
         }
         let mut output = Output::default();
         match call {
+            MasterCall::CopyImage { from: Image::Backup(BackupImage::Remote { .. }), .. }
+                if self.context.mutated(Mutation::DownloadsNothing) => {}
             MasterCall::CopyImage { from_node, from, to_node, to } => {
                 let content = self.nodes[node_id(from_node)].holdings.read(from);
                 let written = content.and_then(|it| self.nodes[node_id(to_node)].holdings.write(to, it));

@@ -29,9 +29,6 @@ impl Simulation {
         if let Some(cluster) = published {
             self.check_configuration(&cluster);
             self.check_capacity(&cluster);
-            if self.options.storage {
-                self.check_saved(&cluster);
-            }
             self.switch_marked_off(&cluster);
             self.see_offline(&cluster);
             self.seen = cluster;
@@ -63,6 +60,9 @@ impl Simulation {
     pub(crate) fn check_configuration(&mut self, cluster: &Cluster) {
         if let Err(what) = check(cluster) {
             self.context.violate(Checker::ConfigurationHolds, what);
+        }
+        if self.options.storage {
+            self.check_saved(cluster);
         }
     }
 

@@ -1,7 +1,7 @@
 //! The checkers on the content of disks, snapshots and backups. They need guests that write: see [`crate::Options::storage`].
 
 use muster_core::{
-    calls::{Call, MigrationCall, MirrorCall, NodeCall},
+    calls::{BackupCall, Call, MigrationCall, MirrorCall, NodeCall, RemoteTask},
     edit::Edit,
     engine::{Job, Outcome, Stage},
     model::{Cluster, Instance},
@@ -25,7 +25,7 @@ impl Simulation {
     pub(crate) fn see_plan(&mut self, job: &Job) {
         let Some(plan) = job.prepared().map(|prepared| &prepared.plan) else { return };
         let storage = self.storage.borrow();
-        let Promises { saved, waived } = &mut self.promises;
+        let Promises { saved, waived, .. } = &mut self.promises;
         let newest = |instance: &Instance| {
             let of = |disk: &Uuid| storage.newest.get(disk).filter(|_| !waived.contains(disk)).copied();
             instance.disks.iter().map(|disk| of(&disk.id).unwrap_or_default()).collect()
@@ -84,7 +84,32 @@ impl Simulation {
         }
     }
 
-    /// Checks that every listed snapshot and export can be read, and has the writes from before its job.
+    /// Makes the backup's content the expected one, if the job that has just committed is a restore in place.
+    pub(crate) fn see_restore(&mut self, job: &Job) {
+        let Op::InstanceRestore(op) = &job.submission.op else { return };
+        let Some(instance) = job.prepared().and_then(|prepared| prepared.plan.claim()) else { return };
+        let id = op.backup.source.as_ref().and_then(|it| Uuid::try_parse(&it.export).ok());
+        let (export, contents) = &self.promises.listed[&id.expect("a source names its backup by ID")];
+        for (saved, content) in export.disks.iter().zip(contents) {
+            match instance.disks.iter().find(|disk| disk.slot == saved.slot) {
+                Some(disk) => drop(self.storage.borrow_mut().newest.insert(disk.id, *content)),
+                None => self.context.violate(Checker::NoWriteIsLost, format!("{saved:?} was not restored")),
+            }
+        }
+    }
+
+    /// Expects a generation on the remote, if the job that has just committed is its upload.
+    pub(crate) fn see_upload(&mut self, job: &Job) {
+        for step in job.prepared().into_iter().flat_map(|prepared| &prepared.plan.steps) {
+            if let Call::Node(_, NodeCall::Backup(BackupCall::Remote { task, .. })) = &step.call
+                && let RemoteTask::Upload { label, .. } = task
+            {
+                self.promises.uploaded.insert(label.id);
+            }
+        }
+    }
+
+    /// Checks that every listed snapshot, export and upload can be read, and has the writes from before its job.
     pub(crate) fn check_saved(&mut self, cluster: &Cluster) {
         let mut storage = self.storage.borrow_mut();
         let mut check = |checker, uuid: Uuid, index: usize, found: Result<Content, String>| {
@@ -102,8 +127,16 @@ impl Simulation {
         }
         for export in cluster.exports.values() {
             let holdings = &self.nodes[node_id(&export.node)].holdings;
-            for index in 0..export.disks.len() {
-                check(Checker::BackupHasItsData, export.uuid, index, holdings.exported(export, index));
+            let disks = (0..export.disks.len()).map(|index| holdings.exported(export, index));
+            for (index, found) in disks.clone().enumerate() {
+                check(Checker::BackupHasItsData, export.uuid, index, found);
+            }
+            let first = || (export.clone(), disks.map(Result::unwrap_or_default).collect());
+            self.promises.listed.entry(export.uuid).or_insert_with(first);
+        }
+        for id in &self.promises.uploaded {
+            for index in 0..self.promises.listed[id].0.disks.len() {
+                check(Checker::BackupHasItsData, *id, index, storage.download(*id, index));
             }
         }
     }

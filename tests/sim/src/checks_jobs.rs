@@ -241,11 +241,17 @@ impl Simulation {
             *self.tracks.outcomes.entry("placed after a denial".to_owned()).or_default() += 1;
         }
         if is_new {
-            self.check_verdict(job);
-            self.check_steps(job);
-            self.see_rollback(job);
+            self.see_first_commit(job);
         }
         is_new
+    }
+
+    fn see_first_commit(&mut self, job: &Job) {
+        self.check_verdict(job);
+        self.check_steps(job);
+        self.see_rollback(job);
+        self.see_restore(job);
+        self.see_upload(job);
     }
 
     fn check_verdict(&mut self, job: &Job) {

@@ -87,6 +87,10 @@ pub enum Mutation {
     PrunesWithoutMerging,
     /// A roll's scripts run on the master's host instead of the emptied one.
     RollsAnotherNode,
+    /// A node reports an upload that it has not made.
+    UploadsNothing,
+    /// A download from a remote leaves its volume empty.
+    DownloadsNothing,
 }
 
 impl Mutation {
@@ -99,12 +103,14 @@ impl Mutation {
                 | Self::TakesNoSnapshot
                 | Self::PrunesWithoutMerging
                 | Self::RollsAnotherNode
+                | Self::UploadsNothing
+                | Self::DownloadsNothing
         )
     }
 }
 
 /// Every mutation, with the checker that must see it.
-pub const MUTATIONS: [(Mutation, Checker); 42] = [
+pub const MUTATIONS: [(Mutation, Checker); 44] = [
     (Mutation::AnswersForNodes, Checker::CommitFollowsVerdict),
     (Mutation::SkipsSteps, Checker::CommitFollowsSteps),
     (Mutation::ChangesEnvironment, Checker::RepeatHasSameEnvironment),
@@ -147,4 +153,6 @@ pub const MUTATIONS: [(Mutation, Checker); 42] = [
     (Mutation::TakesNoSnapshot, Checker::SnapshotHasItsData),
     (Mutation::PrunesWithoutMerging, Checker::BackupHasItsData),
     (Mutation::RollsAnotherNode, Checker::RolledNodeIsEmpty),
+    (Mutation::UploadsNothing, Checker::BackupHasItsData),
+    (Mutation::DownloadsNothing, Checker::NoWriteIsLost),
 ];

@@ -39,6 +39,8 @@ pub struct Options {
     /// Guests write, and the workload adds pools, snapshots, generations, migrations, maintenance and rolls. The data of a
     /// node that lies cannot be checked, so this excludes `one_lies`.
     pub storage: bool,
+    /// The workload adds uploads, restores in place and drills. It needs `storage`.
+    pub offsite: bool,
     /// What is broken on purpose.
     pub mutation: Option<Mutation>,
 }
@@ -54,6 +56,7 @@ impl Default for Options {
             waits: false,
             placement: false,
             storage: false,
+            offsite: false,
             mutation: None,
         }
     }
@@ -126,6 +129,7 @@ pub fn first_caught(mutation: Mutation, checker: Checker, from: u64, count: u64)
         waits,
         placement: mutation == Mutation::OverstatesMemory,
         storage: mutation.needs_storage(),
+        offsite: matches!(mutation, Mutation::UploadsNothing | Mutation::DownloadsNothing),
         ..Options::default()
     };
     let seen =

@@ -48,6 +48,8 @@ pub(crate) struct Storage {
     pub(crate) newest: BTreeMap<Uuid, Content>,
     /// The guests whose state has left their source completely, and that have not been resumed yet.
     pub(crate) migrated: BTreeSet<Uuid>,
+    /// The disks of each backup on the remote, by index.
+    pub(crate) uploads: BTreeMap<Uuid, BTreeMap<usize, Content>>,
     writes: u64,
 }
 
@@ -78,6 +80,11 @@ impl Storage {
 
     pub(crate) fn content(&self, name: Uuid) -> Option<Content> {
         self.volumes.get(&name).map(|volume| volume.content)
+    }
+
+    pub(crate) fn download(&self, backup: Uuid, index: usize) -> Result<Content, String> {
+        let disks = self.uploads.get(&backup).ok_or_else(|| format!("the remote has no backup {backup}"))?;
+        Ok(disks.get(&index).copied().unwrap_or_default())
     }
 
     /// Records a write to a disk, and returns the disk's new content.

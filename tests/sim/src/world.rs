@@ -9,7 +9,7 @@ use std::{
 use muster_core::{
     edit::ConfigPart,
     hooks::{DirectoryPolicy, HookPhase, HooksVersion},
-    model::Cluster,
+    model::{Cluster, Export},
     names::NodeName,
     ops::{examples, used_directories},
 };
@@ -88,6 +88,9 @@ pub(crate) struct Simulation {
 impl Simulation {
     pub(crate) fn new(seed: u64, options: Options, with_trace: bool) -> Self {
         let mut cluster = if options.storage { cluster_with_storage(seed) } else { examples::cluster() };
+        if options.offsite {
+            cluster.offsite = examples::with_remote().offsite;
+        }
         if options.waits {
             cluster.hooks.directories = waiting_policies();
         }
@@ -97,7 +100,7 @@ impl Simulation {
         }
         let mut records = muster_master::store::Records::new();
         records.extend(records_of(Some(&cluster), [&ConfigPart::All]).puts);
-        let storage = Rc::default();
+        let storage = Rc::<RefCell<Storage>>::default();
         let node = |id: usize| {
             let name = NodeName::parse(&format!("node{}", id + 1)).expect("this name is good");
             let holdings = Holdings::new(&cluster, &name, &storage);
@@ -108,11 +111,15 @@ impl Simulation {
             nodes[Random::new(seed ^ 0x11a5).index(cluster.nodes.len())].lies = true;
         }
         let few_ids = options.mutation == Some(Mutation::RepeatsIds);
+        let mut promises = Promises::default();
+        if options.offsite {
+            upload_first_backup(&cluster, &mut storage.borrow_mut(), &mut promises);
+        }
         Simulation {
             context: Context::new(seed, options.mutation, with_trace),
             nodes,
             storage,
-            promises: Promises::default(),
+            promises,
             boots_seen: vec![1; HOSTS],
             disk: Rc::new(RefCell::new(Disk::new(records, seed ^ 0x5eed, options.mutation))),
             ids: SimIds::new(seed ^ 0x1d5, few_ids),
@@ -339,4 +346,15 @@ fn cluster_with_storage(seed: u64) -> Cluster {
     }
     cluster.fence_command = Some("/usr/local/sbin/fence".to_owned());
     examples::with_snapshot(cluster, "db1")
+}
+
+/// Puts a backup of `web1` on the remote that no node has. Without it, few seeds would reach a download.
+fn upload_first_backup(cluster: &Cluster, storage: &mut Storage, promises: &mut Promises) {
+    let local = cluster.exports.values().next().expect("web1 has generations");
+    let export = Export { uuid: Uuid::from_u128(0x0ff5_17e0), ..local.clone() };
+    let disks =
+        Vec::from_iter(cluster.instances[&export.instance].disks.iter().map(|it| storage.newest[&it.id]));
+    storage.uploads.insert(export.uuid, disks.iter().copied().enumerate().collect());
+    promises.uploaded.insert(export.uuid);
+    promises.listed.insert(export.uuid, (export, disks));
 }

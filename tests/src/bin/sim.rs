@@ -46,6 +46,9 @@ struct Args {
     /// Guests write, and the workload adds pools, snapshots, generations, migrations, maintenance and rolls.
     #[arg(long, conflicts_with = "one_lies")]
     storage: bool,
+    /// The workload adds uploads, restores in place and drills.
+    #[arg(long, requires = "storage")]
+    offsite: bool,
     /// Runs the simulation of automatic recovery instead: random faults and one failure schedule for each seed.
     #[arg(long)]
     recovery: bool,
@@ -71,6 +74,7 @@ fn main() -> io::Result<ExitCode> {
         waits: args.waits,
         placement: args.placement,
         storage: args.storage,
+        offsite: args.offsite,
         mutation: None,
     };
     let mut out = io::stdout().lock();

@@ -1,15 +1,15 @@
-//! The model of snapshots, captures and chains of generations.
+//! The model of snapshots, captures, chains of generations and their uploads.
 
 use std::collections::BTreeMap;
 
 use muster_core::{
-    calls::{BackupCall, BackupImage, Output},
+    calls::{BackupCall, BackupImage, Output, RemoteTask},
     model::Export,
     names::GenerationName,
 };
 use uuid::Uuid;
 
-use super::Holdings;
+use super::{Holdings, RunState};
 use crate::storage::Content;
 
 const NO_CAPTURE: &str = "the capture of the disks is lost";
@@ -54,7 +54,18 @@ impl Holdings {
                 (output.path, output.stored_bytes) = (Some(format!("/srv/{directory}")), Some(1));
             }
             BackupCall::Prune { names, .. } => names.iter().for_each(|name| self.prune(name)),
-            BackupCall::Remote { .. } | BackupCall::AwaitAgent { .. } | BackupCall::DropLogs { .. } => {}
+            BackupCall::Remote { task: RemoteTask::Upload { name, label, .. }, .. } => {
+                let disks = self.flattened(name)?;
+                self.storage.borrow_mut().uploads.entry(label.id).or_insert(disks);
+            }
+            BackupCall::Remote { task, .. } => return Err(format!("{task:?} is not simulated")),
+            BackupCall::AwaitAgent { instance, .. } => {
+                if self.guest(*instance)?.state != RunState::Running {
+                    return Err("the guest agent does not answer".to_owned());
+                }
+            }
+            // The simulated guests have no logs.
+            BackupCall::DropLogs { .. } => {}
             BackupCall::Verify { names, .. } => {
                 names.iter().try_for_each(|it| self.restored(it, 0).map(drop))?
             }
@@ -73,11 +84,17 @@ impl Holdings {
         }
     }
 
-    /// Reads a disk of a published generation, which needs its whole chain.
-    fn restored(&self, name: &GenerationName, index: usize) -> Result<Content, String> {
+    /// Reads the disks of a published generation, which needs its whole chain.
+    fn flattened(&self, name: &GenerationName) -> Result<BTreeMap<usize, Content>, String> {
         let found = self.generations.get(name).filter(|it| it.published);
         let found = found.ok_or_else(|| format!("{} has no generation {name}", self.node))?;
-        Ok(found.layers.get(&index).copied().unwrap_or(self.inherited(found, index)?))
+        let mut disks = found.parent.as_ref().map_or(Ok(BTreeMap::new()), |parent| self.flattened(parent))?;
+        disks.extend(&found.layers);
+        Ok(disks)
+    }
+
+    fn restored(&self, name: &GenerationName, index: usize) -> Result<Content, String> {
+        Ok(self.flattened(name)?.remove(&index).unwrap_or_default())
     }
 
     fn inherited(&self, generation: &Generation, index: usize) -> Result<Content, String> {
@@ -105,10 +122,13 @@ impl Holdings {
                     self.captures.get(instance).and_then(|it| it.0.get(&disk.name)).ok_or(NO_CAPTURE)?;
                 Ok((content != baseline || *parent_mib == Some(0)).then_some(*content))
             }
-            BackupImage::Baseline { .. }
-            | BackupImage::External { .. }
-            | BackupImage::Remote { .. }
-            | BackupImage::Dump { .. } => Err(format!("cannot read {image:?}")),
+            BackupImage::Remote { snapshot, index, .. } => {
+                let backup = Uuid::try_parse(snapshot.as_str()).map_err(|error| error.to_string())?;
+                self.storage.borrow().download(backup, *index).map(Some)
+            }
+            BackupImage::Baseline { .. } | BackupImage::External { .. } | BackupImage::Dump { .. } => {
+                Err(format!("cannot read {image:?}"))
+            }
         }
     }
 

@@ -299,6 +299,7 @@ impl SimNode {
             NodeCall::Volume(VolumeCall::MoveStart(_)) => context.mutated(Mutation::MovesNoData),
             NodeCall::Backup(BackupCall::Release { .. }) => context.mutated(Mutation::ReleasesNoCapture),
             NodeCall::Backup(BackupCall::Snapshot { .. }) => context.mutated(Mutation::TakesNoSnapshot),
+            NodeCall::Backup(BackupCall::Remote { .. }) => context.mutated(Mutation::UploadsNothing),
             NodeCall::Backup(BackupCall::Prune { names, .. })
                 if context.mutated(Mutation::PrunesWithoutMerging) =>
             {

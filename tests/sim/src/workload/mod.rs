@@ -1,6 +1,7 @@
 //! What clients ask for: operations on few names and addresses, so that they meet.
 
 mod modifications;
+mod offsite;
 mod storage;
 
 use std::net::IpAddr;
@@ -50,6 +51,12 @@ impl Simulation {
     /// An operation, with the pending host that it names.
     pub(crate) fn any_operation(&mut self) -> (Op, Option<PendingNode>) {
         let cluster = self.seen.clone();
+        if self.options.offsite
+            && self.context.random.permille(400)
+            && let Some(op) = self.offsite_operation(&cluster)
+        {
+            return (op, None);
+        }
         if self.options.storage
             && self.context.random.permille(650)
             && let Some(op) = self.storage_operation(&cluster)
