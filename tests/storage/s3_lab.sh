@@ -5,6 +5,8 @@
 #   s3_lab.sh kill DIR     kills the server, and keeps its data
 #   s3_lab.sh serve DIR    starts it again
 #   s3_lab.sh stop DIR     ends all processes; DIR stays
+#
+# The same port of 127.0.83.4 has TLS, with the self-signed certificate DIR/tls.pem.
 set -eu
 if [ $# != 2 ]; then
     sed -n '2,7s/^# \{0,1\}//p' "$0" >&2
@@ -28,7 +30,8 @@ kill_server() {
 
 serve() {
     endpoint=$(cat "$dir/endpoint")
-    setsid radosgw -c "$conf" -f --rgw-frontends "beast endpoint=$endpoint" </dev/null >>"$dir/rgw.out" 2>&1 &
+    tls="ssl_endpoint=127.0.83.4:${endpoint#*:} ssl_certificate=$dir/tls.pem ssl_private_key=$dir/tls.key"
+    setsid radosgw -c "$conf" -f --rgw-frontends "beast endpoint=$endpoint $tls" </dev/null >>"$dir/rgw.out" 2>&1 &
     echo $! >"$dir/rgw.pid"
     curl -s -o /dev/null --noproxy '*' --retry 240 --retry-delay 1 --retry-connrefused --max-time 60 "http://$endpoint"
 }
@@ -47,6 +50,8 @@ END
     secret=$(cat /proc/sys/kernel/random/uuid)
     timeout 240 radosgw-admin -c "$conf" user create --uid lab --display-name lab --access-key lab --secret "$secret" >/dev/null
     printf 'AWS_ACCESS_KEY_ID=lab\nAWS_SECRET_ACCESS_KEY=%s\n' "$secret" >"$dir/s3.env"
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=lab \
+        -addext subjectAltName=IP:127.0.83.4 -keyout "$dir/tls.key" -out "$dir/tls.pem"
     # No client uses this address as its source, so the port stays free while the server is down.
     echo "127.0.83.3:$(free_port)" >"$dir/endpoint"
     serve

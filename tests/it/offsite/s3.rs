@@ -39,3 +39,32 @@ impl Drop for Server {
         self.control("stop");
     }
 }
+
+mod long {
+    use super::*;
+    use crate::{
+        backups::create,
+        cluster::Cluster,
+        offsite::vault::{has_fuse, restored, use_restic_0_18},
+    };
+
+    #[test]
+    fn tls_works_with_both_releases_and_only_with_the_servers_ca() {
+        if !has_fuse() {
+            return;
+        }
+        let ((server, vault), cluster) = (Server::start(), Cluster::up(1));
+        let vault =
+            Vault { location: vault.location.replace("http://127.0.83.3", "https://127.0.83.4"), ..vault };
+        let add = format!("gnt-backup remote add --new-key vault.key {CREDENTIALS} other $RESTIC_REPOSITORY");
+        vault.sh(&cluster, &add).exits(1).says(&["is not trusted"]);
+        let vault =
+            vault.add(&cluster, &format!("{CREDENTIALS} --ca-file {}/tls.pem", server.0.path().display()));
+        let content = create(&cluster, 1);
+        cluster.ok("backup export -n node1 --remote vault web1");
+        use_restic_0_18(&cluster);
+        assert!(restored(&cluster, 1) == content);
+        cluster.ok("backup remote remove -f vault");
+        vault.sh(&cluster, &add).exits(1).says(&["is not trusted"]);
+    }
+}
