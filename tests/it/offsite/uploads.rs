@@ -140,6 +140,31 @@ mod long {
     }
 
     #[test]
+    fn a_drained_queue_delays_an_upload_and_the_status_says_so() {
+        if !has_fuse() {
+            return;
+        }
+        let cluster = Cluster::up(2);
+        let (content, _vault) = (create(&cluster, 1), Vault::new().add(&cluster, ""));
+        add_schedule(&cluster);
+        for line in [
+            "backup schedule modify --remote vault --drill-every 7d nightly",
+            "cluster watcher pause 1h",
+            "backup export -n node2 --schedule nightly web1",
+            "cluster queue drain",
+            "cluster watcher continue",
+        ] {
+            cluster.ok(line);
+        }
+        becomes(&cluster, "upload:waiting");
+        cluster.ok("backup status").says(&["drained"]);
+        assert_eq!(stored(&cluster, "generation"), "");
+        cluster.ok("cluster queue undrain");
+        becomes(&cluster, "drill:ok");
+        assert!(restored(&cluster, 1) == content);
+    }
+
+    #[test]
     fn a_second_cluster_prunes_only_its_own_backups() {
         if !has_fuse() {
             return;
