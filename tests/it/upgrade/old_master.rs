@@ -81,6 +81,9 @@ mod long {
             ("instance modify --notes x web1", "notes"),
             ("instance clone -t file -n node1 -s 1M web1 web2", "clone_of"),
             ("backup export -n node2 --bwlimit 1M web1", "copy_bandwidth"),
+            ("backup export -n node2 --remote vault web1", "remote"),
+            ("backup schedule modify --remote vault nightly", "remote"),
+            ("backup schedule modify --drill-every 7d nightly", "drill_every_ms"),
             ("cluster modify --copy-bandwidth 1M", "defaults.copy_bandwidth"),
             (&format!("os add --max-size 1M data {}", image.display()), "--max-size"),
         ] {
