@@ -163,7 +163,7 @@ if [ "$purpose" = tests ]; then
 fi
 
 if [ -n "$labs" ] && [ "$(id -u)" = 0 ]; then
-    tests/guest/debootstrap.sh || {
+    [ -z "${MUSTER_TEST_LONG-}" ] || tests/guest/debootstrap.sh || {
         deploy/prepare.sh install
         tests/guest/debootstrap.sh
     }

@@ -46,11 +46,14 @@ case "${1-}" in
 *) deploy/prepare.sh labs ;;
 esac
 
-step "format"
-cargo fmt --all --check
+# These belong to the first tier.
+if [ -z "${1-}" ] || [ "$1" = --long ]; then
+    step "format"
+    cargo fmt --all --check
 
-step "lints of scripts"
-tests/lint.sh
+    step "lints of scripts"
+    tests/lint.sh
+fi
 
 # One build for all that follows: the programs that the black-box suite runs, and the tests, with the same features.
 step "build"
