@@ -107,63 +107,43 @@ fn dies(cluster: &Cluster, command: &str, point: &str) -> bool {
     has_died
 }
 
+fn write(disk: &str) {
+    in_guest(&format!("dd if=/dev/urandom of=/dev/{disk} bs=1M count=1 conv=fsync"));
+}
+
+/// Returns a digest of the start of each disk.
+fn data() -> String {
+    in_guest("echo 3 >/proc/sys/vm/drop_caches; for d in vda vdb; do head -c 1048576 /dev/$d | md5sum; done")
+}
+
+/// Imports a running guest with two disks and two NICs, and checks that it notices nothing.
+fn moved_in_live() -> Option<Cluster> {
+    let devices =
+        "--disk 0:size=64M,name=root --disk 1:size=32M --net 0 --net 1:network=lan,ip=pool,name=back";
+    let cluster =
+        site(&format!("-B memory=256M -O colour=blue --os-parameters-private password=hunter2 {devices}"))?;
+    write("vda");
+    let (facts, boot, before) = (in_guest("facts"), in_guest(BOOT_ID), data());
+    assert!(facts.contains("nic ens14") && facts.contains("nic ens15") && boot.len() == 36, "{facts}");
+    gnt("import ganeti check").exits(0).says(&["web1 on node1.lab.test: live"]).does_not_say("Not all");
+
+    cluster.ok(LIVE).says(&["private OS parameter password"]);
+    assert_only_in(&cluster, "Muster");
+    assert_eq!((in_guest("facts"), in_guest(BOOT_ID), data()), (facts, boot, before));
+    cluster.ok("instance info web1").says(&["198.51.100.1", "blue"]).does_not_say("Pending");
+    sh("! gnt-instance startup --force web1");
+    Some(cluster)
+}
+
 mod labs {
     use super::*;
 
     #[test]
-    fn a_guest_moves_in_live_and_back_and_in_again_with_a_reboot() {
-        let devices =
-            "--disk 0:size=64M,name=root --disk 1:size=32M --net 0 --net 1:network=lan,ip=pool,name=back";
-        let Some(cluster) = site(&format!(
-            "-B memory=256M -O colour=blue --os-parameters-private password=hunter2 {devices}"
-        )) else {
-            return;
-        };
-        let write =
-            |disk: &str| in_guest(&format!("dd if=/dev/urandom of=/dev/{disk} bs=1M count=1 conv=fsync"));
-        let data = || {
-            in_guest(
-                "echo 3 >/proc/sys/vm/drop_caches; for d in vda vdb; do head -c 1048576 /dev/$d | md5sum; done",
-            )
-        };
-        write("vda");
-        let (facts, boot, before) = (in_guest("facts"), in_guest(BOOT_ID), data());
-        assert!(facts.contains("nic ens14") && facts.contains("nic ens15") && boot.len() == 36, "{facts}");
-        gnt("import ganeti check").exits(0).says(&["web1 on node1.lab.test: live"]).does_not_say("Not all");
-
-        cluster.ok(LIVE).says(&["private OS parameter password"]);
-        assert_only_in(&cluster, "Muster");
-        assert_eq!(
-            (in_guest("facts"), in_guest(BOOT_ID), data()),
-            (facts.clone(), boot.clone(), before.clone())
-        );
-        cluster.ok("instance info web1").says(&["198.51.100.1", "blue"]).does_not_say("Pending");
-        sh("! gnt-instance startup --force web1");
-        write("vdb");
-        let after = data();
-        assert_ne!(before, after);
-
-        let mut boots = BTreeSet::from([boot]);
-        for (command, system) in [(BACK, "Ganeti"), (REBOOT, "Muster")] {
-            cluster.ok(command);
-            assert_only_in(&cluster, system);
-            assert_eq!((in_guest("facts"), data()), (facts.clone(), after.clone()), "{system}");
-            assert!(boots.insert(in_guest(BOOT_ID)));
-            if system == "Ganeti" {
-                sh("gnt-backup export --long-sleep --shutdown-timeout 0 -n node1 web1");
-            }
-        }
+    fn a_guest_moves_in_live() {
+        let Some(cluster) = moved_in_live() else { return };
+        let before = data();
         cluster.ok("import ganeti finish -f");
-        assert_eq!(data(), after);
-        sh(&format!("! grep -rlsD skip hunter2 {}", cluster.dir().display()));
-
-        cluster.ok("instance remove -f --shutdown-timeout 0 web1");
-        cluster.ok("cluster modify --allow-path /var/lib/ganeti/export");
-        cluster.ok("backup import -t file --src-node node1 --src-dir /var/lib/ganeti/export/web1 web1");
-        let machine = |facts: &str| {
-            Vec::from_iter(facts.lines().filter(|line| !line.starts_with("product_uuid")).map(str::to_owned))
-        };
-        assert_eq!((machine(&in_guest("facts")), data()), (machine(&facts), after));
+        assert_eq!(data(), before);
     }
 
     #[test]
@@ -203,6 +183,37 @@ mod labs {
 
 mod long {
     use super::*;
+
+    #[test]
+    fn a_guest_moves_in_live_and_back_and_in_again_with_a_reboot() {
+        let Some(cluster) = moved_in_live() else { return };
+        let (facts, boot, before) = (in_guest("facts"), in_guest(BOOT_ID), data());
+        write("vdb");
+        let after = data();
+        assert_ne!(before, after);
+
+        let mut boots = BTreeSet::from([boot]);
+        for (command, system) in [(BACK, "Ganeti"), (REBOOT, "Muster")] {
+            cluster.ok(command);
+            assert_only_in(&cluster, system);
+            assert_eq!((in_guest("facts"), data()), (facts.clone(), after.clone()), "{system}");
+            assert!(boots.insert(in_guest(BOOT_ID)));
+            if system == "Ganeti" {
+                sh("gnt-backup export --long-sleep --shutdown-timeout 0 -n node1 web1");
+            }
+        }
+        cluster.ok("import ganeti finish -f");
+        assert_eq!(data(), after);
+        sh(&format!("! grep -rlsD skip hunter2 {}", cluster.dir().display()));
+
+        cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+        cluster.ok("cluster modify --allow-path /var/lib/ganeti/export");
+        cluster.ok("backup import -t file --src-node node1 --src-dir /var/lib/ganeti/export/web1 web1");
+        let machine = |facts: &str| {
+            Vec::from_iter(facts.lines().filter(|line| !line.starts_with("product_uuid")).map(str::to_owned))
+        };
+        assert_eq!((machine(&in_guest("facts")), data()), (machine(&facts), after));
+    }
 
     #[test]
     fn scsi_disks_and_hotplugged_nics_keep_their_names() {
