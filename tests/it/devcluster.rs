@@ -178,19 +178,6 @@ fn a_cluster_ends_with_the_process_it_was_made_for() {
     });
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn the_bench_measures_the_pages_of_the_console() {
-        let cluster = Cluster::up(3);
-        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
-        command.arg("--dir").arg(cluster.dir()).args(["--console", "5", "--rounds", "1"]);
-        run(command).exits(0).says(&["/console/instances", "/console/hooks/runs"]);
-        assert_eq!(cluster.instances().len(), 5);
-    }
-}
-
 mod long {
     use super::*;
 
@@ -242,5 +229,14 @@ mod long {
         ];
         run(command).exits(0).says(&figures);
         assert_eq!(cluster.nodes().len(), 5);
+    }
+
+    #[test]
+    fn the_bench_measures_the_pages_of_the_console() {
+        let cluster = Cluster::up(3);
+        let mut command = Command::new(env!("CARGO_BIN_EXE_muster-bench"));
+        command.arg("--dir").arg(cluster.dir()).args(["--console", "5", "--rounds", "1"]);
+        run(command).exits(0).says(&["/console/instances", "/console/hooks/runs"]);
+        assert_eq!(cluster.instances().len(), 5);
     }
 }

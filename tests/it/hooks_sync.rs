@@ -358,49 +358,6 @@ fn whole_set(current: &Path) -> (char, usize) {
     (letters.into_iter().next().unwrap(), count)
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn of_many_files_only_the_changed_one_travels() {
-        let sets = Sets::up(&["--nodes", "3"]);
-        assert_eq!(sets.used(), ["none"; 3]);
-        for number in 0..FILES {
-            sets.put(&format!("lib/data/{number:04}"), &format!("file {number}\n"));
-        }
-        let all: u64 =
-            (0..FILES).map(|number| u64::try_from(format!("file {number}\n").len()).unwrap()).sum();
-        let count = u64::try_from(FILES).unwrap();
-        let first = sets.sync("");
-        assert_eq!(travelled(&first), [(count, all, true); 3]);
-        let digest = text(&first["digest"]);
-        assert_eq!(sets.used(), vec![digest[..12].to_owned(); 3]);
-        assert_eq!(travelled(&sets.sync("")), [(0, 0, false); 3], "nothing has changed");
-
-        sets.put("lib/data/0277", "another content\n");
-        let second = sets.sync("");
-        assert_eq!(travelled(&second), [(1, 16, true); 3]);
-        eprintln!(
-            "{FILES} files with {all} bytes, one changed: 1 file with 16 bytes went to each of 3 nodes"
-        );
-        for node in 1..=3 {
-            let current = sets.current(node);
-            assert_eq!(fs::read_to_string(current.join("lib/data/0277")).unwrap(), "another content\n");
-            assert_eq!(fs::read_to_string(current.join("lib/data/0278")).unwrap(), "file 278\n");
-        }
-        assert_eq!(travelled(&sets.sync("--full"))[0].0, count, "all travel again where that is asked for");
-        sets.cluster.ok("hooks diff").says(&["same"]);
-
-        // What somebody changes on a node is seen, and made good by the next sync.
-        fs::write(sets.current(2).join("lib/data/0001"), "mine").unwrap();
-        sets.cluster.gnt("hooks diff").exits(1).says(&["node2", "lib/data/0001: content differs"]);
-        sets.cluster.gnt("cluster verify").exits(1).says(&["ENODEHOOKSET", "lib/data/0001"]);
-        let repaired = travelled(&sets.sync(""));
-        assert_eq!(repaired.iter().map(|node| node.2).collect::<Vec<_>>(), [false, true, false]);
-        sets.cluster.ok("hooks diff");
-    }
-}
-
 mod long {
     use super::*;
 
@@ -443,5 +400,44 @@ mod long {
         }
         cluster.ok("hooks diff");
         assert_eq!(found.len(), 2, "all kills came too early, or all too late");
+    }
+
+    #[test]
+    fn of_many_files_only_the_changed_one_travels() {
+        let sets = Sets::up(&["--nodes", "3"]);
+        assert_eq!(sets.used(), ["none"; 3]);
+        for number in 0..FILES {
+            sets.put(&format!("lib/data/{number:04}"), &format!("file {number}\n"));
+        }
+        let all: u64 =
+            (0..FILES).map(|number| u64::try_from(format!("file {number}\n").len()).unwrap()).sum();
+        let count = u64::try_from(FILES).unwrap();
+        let first = sets.sync("");
+        assert_eq!(travelled(&first), [(count, all, true); 3]);
+        let digest = text(&first["digest"]);
+        assert_eq!(sets.used(), vec![digest[..12].to_owned(); 3]);
+        assert_eq!(travelled(&sets.sync("")), [(0, 0, false); 3], "nothing has changed");
+
+        sets.put("lib/data/0277", "another content\n");
+        let second = sets.sync("");
+        assert_eq!(travelled(&second), [(1, 16, true); 3]);
+        eprintln!(
+            "{FILES} files with {all} bytes, one changed: 1 file with 16 bytes went to each of 3 nodes"
+        );
+        for node in 1..=3 {
+            let current = sets.current(node);
+            assert_eq!(fs::read_to_string(current.join("lib/data/0277")).unwrap(), "another content\n");
+            assert_eq!(fs::read_to_string(current.join("lib/data/0278")).unwrap(), "file 278\n");
+        }
+        assert_eq!(travelled(&sets.sync("--full"))[0].0, count, "all travel again where that is asked for");
+        sets.cluster.ok("hooks diff").says(&["same"]);
+
+        // What somebody changes on a node is seen, and made good by the next sync.
+        fs::write(sets.current(2).join("lib/data/0001"), "mine").unwrap();
+        sets.cluster.gnt("hooks diff").exits(1).says(&["node2", "lib/data/0001: content differs"]);
+        sets.cluster.gnt("cluster verify").exits(1).says(&["ENODEHOOKSET", "lib/data/0001"]);
+        let repaired = travelled(&sets.sync(""));
+        assert_eq!(repaired.iter().map(|node| node.2).collect::<Vec<_>>(), [false, true, false]);
+        sets.cluster.ok("hooks diff");
     }
 }

@@ -193,8 +193,19 @@ fn submission(id: u64, op: Op, context: SubmitContext) -> Input {
     Input::Submit(Box::new(Submission { context, ..Submission::example(id, op) }))
 }
 
-mod labs {
+mod long {
     use super::*;
+
+    #[test]
+    fn a_kill_is_remembered_by_a_restarted_master() {
+        kill_everywhere(Interrupt::KillAndRestart, 0);
+    }
+
+    #[test]
+    fn a_killed_job_is_blocked_until_its_node_confirms() {
+        let blocked = kill_everywhere(Interrupt::Kill, 1) + kill_everywhere(Interrupt::KillAndRestart, 2);
+        assert!(blocked > 50, "{blocked} jobs were blocked");
+    }
 
     #[test]
     fn a_kill_in_a_phase_of_hooks_ends_its_scripts() {
@@ -215,20 +226,5 @@ mod labs {
             }
         }
         assert!(in_pre > 50 && in_post > 50, "{in_pre} in pre, {in_post} in post");
-    }
-}
-
-mod long {
-    use super::*;
-
-    #[test]
-    fn a_kill_is_remembered_by_a_restarted_master() {
-        kill_everywhere(Interrupt::KillAndRestart, 0);
-    }
-
-    #[test]
-    fn a_killed_job_is_blocked_until_its_node_confirms() {
-        let blocked = kill_everywhere(Interrupt::Kill, 1) + kill_everywhere(Interrupt::KillAndRestart, 2);
-        assert!(blocked > 50, "{blocked} jobs were blocked");
     }
 }

@@ -277,7 +277,7 @@ fn twenty_scripts_need_few_runs() {
     assert!(most.is_empty(), "{most:?}");
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

@@ -130,25 +130,6 @@ mod labs {
         waits_for_the_flush("backup export -n node1 --incremental web1", 2);
     }
 
-    #[test]
-    fn a_change_of_pool_waits_for_slow_flushes_of_both_volumes() {
-        let Some((site, mut guest)) = dirty_guest(LOCAL) else { return };
-        let source = SlowFlush::of(&site, "storage");
-        let job = site.cluster.submit(CHANGE_POOL);
-        source.has_begun();
-        let target = SlowFlush::of(&site, "other");
-        thread::scope(|scope| {
-            // QEMU executes this after the pause, so the copy has something to flush when it ends.
-            scope.spawn(|| guest.write_extent(0));
-            source.lasts(Duration::from_secs(12));
-        });
-        // Longer than a block job may take to stop.
-        target.lasts(Duration::from_secs(35));
-        succeeds(&site, job);
-        assert_eq!(site.cluster.instance("web1").disks[0].pool, "other");
-        site.assert_intact(&mut guest);
-    }
-
     /// A snapshot drains the disk in QEMU's main loop, which then looks as if it were flushing.
     #[test]
     fn a_hung_replica_of_a_resync_is_not_taken_for_a_flush() {
@@ -202,5 +183,24 @@ mod long {
     #[test]
     fn the_removal_of_a_mirror_waits_for_a_slow_flush() {
         waits_for_the_flush("instance modify -t file web1", 2);
+    }
+
+    #[test]
+    fn a_change_of_pool_waits_for_slow_flushes_of_both_volumes() {
+        let Some((site, mut guest)) = dirty_guest(LOCAL) else { return };
+        let source = SlowFlush::of(&site, "storage");
+        let job = site.cluster.submit(CHANGE_POOL);
+        source.has_begun();
+        let target = SlowFlush::of(&site, "other");
+        thread::scope(|scope| {
+            // QEMU executes this after the pause, so the copy has something to flush when it ends.
+            scope.spawn(|| guest.write_extent(0));
+            source.lasts(Duration::from_secs(12));
+        });
+        // Longer than a block job may take to stop.
+        target.lasts(Duration::from_secs(35));
+        succeeds(&site, job);
+        assert_eq!(site.cluster.instance("web1").disks[0].pool, "other");
+        site.assert_intact(&mut guest);
     }
 }

@@ -23,11 +23,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn nothing_is_lost_when_one_master_follows_another() {
-        crash_run(17, Kills::candidates(6));
-    }
-
-    #[test]
     fn nothing_is_lost_when_masters_and_node_daemons_die_and_pause() {
         crash_run(16, Kills { master: true, pauses: true, ..Kills::nodes(12) });
     }
@@ -49,5 +44,10 @@ mod long {
     #[test]
     fn nothing_is_lost_when_the_master_dies_at_random_moments() {
         crash_run(11, Kills::master(18));
+    }
+
+    #[test]
+    fn nothing_is_lost_when_one_master_follows_another() {
+        crash_run(17, Kills::candidates(6));
     }
 }

@@ -37,45 +37,6 @@ fn seconds(value: &Value) -> f64 {
     value.as_f64().unwrap()
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn network_traffic_is_counted_from_the_guests_side() {
-        let probe = Command::new("unshare").args(["--mount", "--net", "sh", "-ec", BRIDGE]).output();
-        if !probe.is_ok_and(|output| output.status.success()) || !Path::new("/dev/net/tun").exists() {
-            return not_run(
-                "the counters of a NIC: this needs root, `ip`, network namespaces and /dev/net/tun",
-            );
-        }
-        // The bridge ignores the guest's pings, so that traffic flows one way.
-        let cluster = guests::isolated_cluster(
-            1,
-            &format!("{BRIDGE}; echo 1 >/proc/sys/net/ipv4/icmp_echo_ignore_all"),
-        );
-        let nics = "--net 0:mode=user --net 1:link=br0,name=lan";
-        cluster
-            .ok(&format!("instance add -t file -n node1 -s 16M -H disk_type=ide {nics} -m 96M -o tiny web1"));
-        booted(&cluster, 1, "web1", 1);
-        let send = "ifconfig eth1 10.9.8.1 up; until arping -c 1 -I eth1 10.9.8.254; do sleep 1; done; \
-                    ping -q -c 100 -i 0.05 -W 1 -s 1400 10.9.8.254\n";
-        ask(&cluster, "web1", send, "100 packets transmitted");
-        let stats = stats_when(&cluster, |stats| count(&stats["nics"][0]["sent_bytes"]) >= 140_000);
-        let [nic] = &stats["nics"].as_array().unwrap()[..] else {
-            panic!("a user-mode NIC has counters: {stats}")
-        };
-        assert_eq!(nic["index"], 1);
-        assert!(count(&nic["sent_packets"]) >= 100 && count(&nic["sent_bytes"]) < 200_000, "{nic}");
-        assert!((1..50_000).contains(&count(&nic["received_bytes"])), "{nic}");
-        assert!(stats["disks"][0]["reads"].is_u64(), "an IDE disk has counters too: {stats}");
-
-        cluster.ok("instance info web1").says(&["nic/1: received "]);
-        let web = serve(&cluster, "");
-        let series = r#"muster_guest_network_transmit_bytes_total{guest="web1",node="node1",nic="lan"}"#;
-        assert!(wait_until(BOOT_LIMIT, || sample(&checked_metrics(&web), series) >= 140_000.0));
-    }
-}
-
 mod long {
     use super::*;
 
@@ -139,5 +100,40 @@ mod long {
         cluster.ok("instance shutdown --timeout 0 web1");
         assert!(wait_until(BOOT_LIMIT, || info(&cluster)["stats"].is_null()));
         assert!(!checked_metrics(&web).contains("muster_guest_cpu_seconds_total{"));
+    }
+
+    #[test]
+    fn network_traffic_is_counted_from_the_guests_side() {
+        let probe = Command::new("unshare").args(["--mount", "--net", "sh", "-ec", BRIDGE]).output();
+        if !probe.is_ok_and(|output| output.status.success()) || !Path::new("/dev/net/tun").exists() {
+            return not_run(
+                "the counters of a NIC: this needs root, `ip`, network namespaces and /dev/net/tun",
+            );
+        }
+        // The bridge ignores the guest's pings, so that traffic flows one way.
+        let cluster = guests::isolated_cluster(
+            1,
+            &format!("{BRIDGE}; echo 1 >/proc/sys/net/ipv4/icmp_echo_ignore_all"),
+        );
+        let nics = "--net 0:mode=user --net 1:link=br0,name=lan";
+        cluster
+            .ok(&format!("instance add -t file -n node1 -s 16M -H disk_type=ide {nics} -m 96M -o tiny web1"));
+        booted(&cluster, 1, "web1", 1);
+        let send = "ifconfig eth1 10.9.8.1 up; until arping -c 1 -I eth1 10.9.8.254; do sleep 1; done; \
+                    ping -q -c 100 -i 0.05 -W 1 -s 1400 10.9.8.254\n";
+        ask(&cluster, "web1", send, "100 packets transmitted");
+        let stats = stats_when(&cluster, |stats| count(&stats["nics"][0]["sent_bytes"]) >= 140_000);
+        let [nic] = &stats["nics"].as_array().unwrap()[..] else {
+            panic!("a user-mode NIC has counters: {stats}")
+        };
+        assert_eq!(nic["index"], 1);
+        assert!(count(&nic["sent_packets"]) >= 100 && count(&nic["sent_bytes"]) < 200_000, "{nic}");
+        assert!((1..50_000).contains(&count(&nic["received_bytes"])), "{nic}");
+        assert!(stats["disks"][0]["reads"].is_u64(), "an IDE disk has counters too: {stats}");
+
+        cluster.ok("instance info web1").says(&["nic/1: received "]);
+        let web = serve(&cluster, "");
+        let series = r#"muster_guest_network_transmit_bytes_total{guest="web1",node="node1",nic="lan"}"#;
+        assert!(wait_until(BOOT_LIMIT, || sample(&checked_metrics(&web), series) >= 140_000.0));
     }
 }

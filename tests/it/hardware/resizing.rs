@@ -52,7 +52,7 @@ fn disks_migrate_after_a_vcpu_was_added() {
     assert_eq!(guests::shell(&cluster, "echo =$(cat /sys/devices/system/cpu/present)"), ["0-1"]);
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

@@ -122,19 +122,6 @@ mod labs {
         has_nics(&cluster, &[]);
         wait_for("the tap device is gone", || taps() == 0);
     }
-
-    /// A migration fails if a root port differs, which with UEFI depends on the NICs at the start.
-    #[test]
-    fn emulated_nics_are_plugged_in_and_migrate() {
-        let cluster = cluster(2);
-        for hv in ["nic_type=e1000,firmware=uefi", "nic_type=rtl8139,machine_version=pc"] {
-            cluster.ok(&format!("instance add -t diskless -n node1 -m 128M -o none -H {hv} web1"));
-            hotplug(&cluster, "--net add");
-            migrate(&cluster);
-            assert_eq!(pending(&cluster), [""; 0]);
-            cluster.ok("instance remove -f --shutdown-timeout 0 web1");
-        }
-    }
 }
 
 mod long {
@@ -152,5 +139,18 @@ mod long {
         shell(&cluster, HANDLE_HOTPLUG);
         has_nics(&cluster, &MACS[1..2]);
         wait_for("the replacement is reported", || pending(&cluster).is_empty());
+    }
+
+    /// A migration fails if a root port differs, which with UEFI depends on the NICs at the start.
+    #[test]
+    fn emulated_nics_are_plugged_in_and_migrate() {
+        let cluster = cluster(2);
+        for hv in ["nic_type=e1000,firmware=uefi", "nic_type=rtl8139,machine_version=pc"] {
+            cluster.ok(&format!("instance add -t diskless -n node1 -m 128M -o none -H {hv} web1"));
+            hotplug(&cluster, "--net add");
+            migrate(&cluster);
+            assert_eq!(pending(&cluster), [""; 0]);
+            cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! The wait of a real guest that has to share a CPU.
 
-mod labs {
+mod long {
     use std::{fs, thread, time::Instant};
 
     use rustix::{

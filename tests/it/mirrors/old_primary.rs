@@ -57,6 +57,10 @@ mod labs {
         // The old copy's file goes when the node is back.
         wait_for("nothing is left", || cluster.gnt("cluster verify").status.success());
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn the_guest_of_an_instance_that_was_removed_while_its_node_was_away_is_stopped() {

@@ -59,30 +59,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn a_daemon_killed_at_each_step_of_an_add_leaves_nothing() {
-        let cluster = cluster(2);
-        // Its guest has nothing to boot: it runs, which is all that is asked of it here.
-        for (index, node) in ["node1", "node2"].into_iter().enumerate() {
-            for step in steps(index) {
-                let job = cluster.submit("instance add -t mirror -n node1:node2 -s 16M -m 96M -o none web1");
-                let came = at_step(&cluster, job, node, step);
-                let status = cluster.job(job).status();
-                println!("add, {node} killed at step {step}: {came}, {status:?}");
-                nothing_is_left(&cluster, job);
-                if status == JobStatus::Success {
-                    cluster.ok("instance shutdown --timeout 0 web1");
-                    cluster.ok("instance remove -f web1");
-                }
-                assert_eq!(processes(&cluster), Vec::<i32>::new(), "after step {step} with {node}");
-                if !came {
-                    break;
-                }
-            }
-        }
-        cluster.ok("cluster verify");
-    }
-
-    #[test]
     fn a_new_ca_is_taken_by_all_and_the_old_one_ends() {
         let cluster = with_writer();
         cluster.ok("cluster renew-certs --new-ca").does_not_say("still accepted");
@@ -142,5 +118,29 @@ mod long {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_daemon_killed_at_each_step_of_an_add_leaves_nothing() {
+        let cluster = cluster(2);
+        // Its guest has nothing to boot: it runs, which is all that is asked of it here.
+        for (index, node) in ["node1", "node2"].into_iter().enumerate() {
+            for step in steps(index) {
+                let job = cluster.submit("instance add -t mirror -n node1:node2 -s 16M -m 96M -o none web1");
+                let came = at_step(&cluster, job, node, step);
+                let status = cluster.job(job).status();
+                println!("add, {node} killed at step {step}: {came}, {status:?}");
+                nothing_is_left(&cluster, job);
+                if status == JobStatus::Success {
+                    cluster.ok("instance shutdown --timeout 0 web1");
+                    cluster.ok("instance remove -f web1");
+                }
+                assert_eq!(processes(&cluster), Vec::<i32>::new(), "after step {step} with {node}");
+                if !came {
+                    break;
+                }
+            }
+        }
+        cluster.ok("cluster verify");
     }
 }

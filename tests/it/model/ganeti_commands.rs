@@ -36,7 +36,7 @@ fn the_command_lines_of_sites_are_accepted() {
     assert!(refused[0].contains("the cluster's name is not looked up in DNS"), "{refused:?}");
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]

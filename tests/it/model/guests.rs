@@ -52,43 +52,6 @@ fn a_start_with_more_vcpus_than_the_machine_has_names_the_limit() {
     assert_eq!(machines(&cluster), 0);
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn a_guest_boots_a_kernel_from_an_allowed_directory_with_the_arguments_of_one_start() {
-        let cluster = cluster(1);
-        let boot = cluster.dir().join("boot");
-        fs::create_dir(&boot).unwrap();
-        for name in ["kernel", "initrd"] {
-            fs::copy(cluster.os_dir(1, "tiny").join(name), boot.join(name)).unwrap();
-        }
-        std::os::unix::fs::symlink(cluster.os_dir(1, "tiny").join("kernel"), boot.join("elsewhere")).unwrap();
-        let boot = boot.display();
-        let add = format!(
-            "instance add -t diskless -n node1 -m 112M -o none --no-start -H kernel_path={boot}/kernel,initrd_path={boot}/initrd web1"
-        );
-        cluster.gnt(&add).exits(1).says(&["kernel_path", "--allow-path"]);
-        cluster.ok(&format!("cluster modify --allow-path {boot}"));
-        cluster.ok(&add);
-        cluster
-            .gnt(&format!("instance start -H kernel_path={boot}/elsewhere web1"))
-            .exits(1)
-            .says(&["elsewhere"]);
-        cluster.ok(
-            "instance start -H kernel_args=no_timer_check,root_path=/dev/vdz,machine_version=pc -B vcpus=2 web1",
-        );
-        booted(&cluster, 1, "web1", 1);
-        let seen = shell(&cluster, "echo =$(cat /proc/cmdline); echo =$(nproc)");
-        assert_eq!(seen, ["root=/dev/vdz no_timer_check console=ttyS0,38400", "2"]);
-        let vcpus = qmp(&monitor(&cluster, 1, "web1"), "query-cpus-fast", json!({})).unwrap();
-        let [first, second] = [0, 1].map(|index| vcpus[index]["thread-id"].as_u64().unwrap());
-        assert_eq!(first, second, "with a thread for each emulated vCPU, a boot can hang");
-        assert!(nics(&cluster)[0].starts_with("eth0,0000:00:0c.0,"), "Ganeti's first slot");
-        assert_eq!(pending(&cluster), ["be/vcpus", "hv/machine_version", "hv/root_path", "hv/kernel_args"]);
-    }
-}
-
 mod long {
     use super::*;
 
@@ -137,5 +100,38 @@ mod long {
         cluster.ok("instance shutdown web1");
         copies_are_identical(&cluster, "web1");
         cluster.ok("cluster verify");
+    }
+
+    #[test]
+    fn a_guest_boots_a_kernel_from_an_allowed_directory_with_the_arguments_of_one_start() {
+        let cluster = cluster(1);
+        let boot = cluster.dir().join("boot");
+        fs::create_dir(&boot).unwrap();
+        for name in ["kernel", "initrd"] {
+            fs::copy(cluster.os_dir(1, "tiny").join(name), boot.join(name)).unwrap();
+        }
+        std::os::unix::fs::symlink(cluster.os_dir(1, "tiny").join("kernel"), boot.join("elsewhere")).unwrap();
+        let boot = boot.display();
+        let add = format!(
+            "instance add -t diskless -n node1 -m 112M -o none --no-start -H kernel_path={boot}/kernel,initrd_path={boot}/initrd web1"
+        );
+        cluster.gnt(&add).exits(1).says(&["kernel_path", "--allow-path"]);
+        cluster.ok(&format!("cluster modify --allow-path {boot}"));
+        cluster.ok(&add);
+        cluster
+            .gnt(&format!("instance start -H kernel_path={boot}/elsewhere web1"))
+            .exits(1)
+            .says(&["elsewhere"]);
+        cluster.ok(
+            "instance start -H kernel_args=no_timer_check,root_path=/dev/vdz,machine_version=pc -B vcpus=2 web1",
+        );
+        booted(&cluster, 1, "web1", 1);
+        let seen = shell(&cluster, "echo =$(cat /proc/cmdline); echo =$(nproc)");
+        assert_eq!(seen, ["root=/dev/vdz no_timer_check console=ttyS0,38400", "2"]);
+        let vcpus = qmp(&monitor(&cluster, 1, "web1"), "query-cpus-fast", json!({})).unwrap();
+        let [first, second] = [0, 1].map(|index| vcpus[index]["thread-id"].as_u64().unwrap());
+        assert_eq!(first, second, "with a thread for each emulated vCPU, a boot can hang");
+        assert!(nics(&cluster)[0].starts_with("eth0,0000:00:0c.0,"), "Ganeti's first slot");
+        assert_eq!(pending(&cluster), ["be/vcpus", "hv/machine_version", "hv/root_path", "hv/kernel_args"]);
     }
 }

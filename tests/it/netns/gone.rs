@@ -160,6 +160,49 @@ const WHY: &str = "hosts that are lost: this needs root, `ip`, network namespace
 mod labs {
     use super::*;
 
+    #[test]
+    fn of_three_candidates_another_one_takes_over() {
+        let Some(hosts) = Hosts::with(3, 3) else { return not_run(WHY) };
+        add_instance(&hosts, 1);
+        lose(&hosts, &[1]);
+        let master = Shell { hosts: &hosts, here: 2, lost: 1 }.master();
+        let shell = Shell { hosts: &hosts, here: master, lost: 1 };
+        hosts.gnt(&[master], "instance modify -m 96M web1").exits(0);
+        clears_up(&hosts, &shell, true);
+
+        // Two are away: one of them is enough.
+        let [here, other] = if master == 2 { [3, 2] } else { [2, 3] };
+        lose(&hosts, &[1, other]);
+        let shell = Shell { hosts: &hosts, here, lost: other };
+        shell.says_why(&[1, other]);
+        come_back(&hosts, &[1]);
+        assert_ne!(shell.master(), other);
+        come_back(&hosts, &[other]);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn of_five_candidates_two_may_be_away() {
+        let Some(hosts) = Hosts::with(5, 5) else { return not_run(WHY) };
+        add_instance(&hosts, 2);
+        lose(&hosts, &[1, 2]);
+        let shell = Shell { hosts: &hosts, here: 3, lost: 2 };
+        assert!([3, 4, 5].contains(&shell.master()));
+        hosts.gnt(&[3], "instance modify -m 96M web1").exits(0);
+
+        lose(&hosts, &[4, 5]);
+        shell.says_why(&[1, 2, 4, 5]);
+        shell.follows(CONTINUE, 0);
+        assert_eq!(shell.master(), 3);
+        for lost in [1, 4, 5] {
+            hosts.gnt(&[3], &format!("node modify --offline yes node{lost}")).exits(0);
+        }
+        clears_up(&hosts, &shell, false);
+    }
+
     /// The old master's daemon must keep running when the nodes refuse it, or it can't be made a candidate again.
     #[test]
     fn of_one_candidate_a_backup_is_left() {
@@ -212,49 +255,6 @@ mod labs {
             "gnt-node evacuate -p",
         ]);
         assert_eq!(shell.master(), 2);
-        clears_up(&hosts, &shell, false);
-    }
-
-    #[test]
-    fn of_three_candidates_another_one_takes_over() {
-        let Some(hosts) = Hosts::with(3, 3) else { return not_run(WHY) };
-        add_instance(&hosts, 1);
-        lose(&hosts, &[1]);
-        let master = Shell { hosts: &hosts, here: 2, lost: 1 }.master();
-        let shell = Shell { hosts: &hosts, here: master, lost: 1 };
-        hosts.gnt(&[master], "instance modify -m 96M web1").exits(0);
-        clears_up(&hosts, &shell, true);
-
-        // Two are away: one of them is enough.
-        let [here, other] = if master == 2 { [3, 2] } else { [2, 3] };
-        lose(&hosts, &[1, other]);
-        let shell = Shell { hosts: &hosts, here, lost: other };
-        shell.says_why(&[1, other]);
-        come_back(&hosts, &[1]);
-        assert_ne!(shell.master(), other);
-        come_back(&hosts, &[other]);
-    }
-}
-
-mod long {
-    use super::*;
-
-    #[test]
-    fn of_five_candidates_two_may_be_away() {
-        let Some(hosts) = Hosts::with(5, 5) else { return not_run(WHY) };
-        add_instance(&hosts, 2);
-        lose(&hosts, &[1, 2]);
-        let shell = Shell { hosts: &hosts, here: 3, lost: 2 };
-        assert!([3, 4, 5].contains(&shell.master()));
-        hosts.gnt(&[3], "instance modify -m 96M web1").exits(0);
-
-        lose(&hosts, &[4, 5]);
-        shell.says_why(&[1, 2, 4, 5]);
-        shell.follows(CONTINUE, 0);
-        assert_eq!(shell.master(), 3);
-        for lost in [1, 4, 5] {
-            hosts.gnt(&[3], &format!("node modify --offline yes node{lost}")).exits(0);
-        }
         clears_up(&hosts, &shell, false);
     }
 }

@@ -86,23 +86,6 @@ fn capacity_is_at_least_that_of_hspace_in_a_file_that_hbal_wrote() {
     assert!(theirs > 0 && ours >= theirs, "{ours} against {theirs}");
 }
 
-mod labs {
-    use super::*;
-
-    #[test]
-    fn htools_accept_plans_that_are_cut_short() {
-        let Some(lab) = Lab::new() else { return };
-        let cluster = "6 40 mirror 77";
-        assert!(lab.balance(cluster, " --max-steps 5")["steps"].as_u64() <= Some(5));
-        let verdict = lab.balance(cluster, " --max-copied 100G");
-        assert!(
-            verdict["disk_gib"].as_u64().unwrap() + verdict["memory_gib"].as_u64().unwrap() <= 100,
-            "{verdict}"
-        );
-        lab.balance(cluster, " --only-violations");
-    }
-}
-
 mod long {
     use super::*;
 
@@ -117,5 +100,18 @@ mod long {
         ] {
             lab.balance_for_good(cluster);
         }
+    }
+
+    #[test]
+    fn htools_accept_plans_that_are_cut_short() {
+        let Some(lab) = Lab::new() else { return };
+        let cluster = "6 40 mirror 77";
+        assert!(lab.balance(cluster, " --max-steps 5")["steps"].as_u64() <= Some(5));
+        let verdict = lab.balance(cluster, " --max-copied 100G");
+        assert!(
+            verdict["disk_gib"].as_u64().unwrap() + verdict["memory_gib"].as_u64().unwrap() <= 100,
+            "{verdict}"
+        );
+        lab.balance(cluster, " --only-violations");
     }
 }

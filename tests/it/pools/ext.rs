@@ -176,33 +176,6 @@ mod labs {
     }
 
     #[test]
-    fn scripts_that_wipe_a_volume_get_time_for_its_size() {
-        if !is_root() {
-            return;
-        }
-        let cluster = Cluster::up(1);
-        let dir = loop_pool(&cluster);
-        cluster.ok("storage modify san timeout=5");
-        for script in ["create", "grow", "remove"] {
-            fs::write(format!("{dir}.{script}"), "sleep 7").unwrap();
-        }
-        let add = "instance add -t ext -o none --no-start";
-        cluster
-            .gnt(&format!("{add} -s 8M web1"))
-            .exits(1)
-            .says(&["timed out after 5 s", "parameter timeout"]);
-        cluster.ok(&format!("{add} -s 2G web2"));
-        cluster.ok("instance remove -f web2").does_not_say("timed out");
-        assert_eq!(files(&dir), 0);
-
-        // A growth counts with its new size.
-        fs::remove_file(format!("{dir}.create")).unwrap();
-        cluster.ok(&format!("{add} -s 8M web3"));
-        cluster.ok("instance grow-disk web3 0 2G");
-        cluster.ok("instance remove -f web3").does_not_say("timed out");
-    }
-
-    #[test]
     fn a_guest_migrates_grows_and_is_exported() {
         if !is_root() {
             return;
@@ -233,5 +206,36 @@ mod labs {
         sh(&format!("grep -qa 'record 3' {}", activate(&cluster)));
         cluster.ok("instance remove -f web1");
         assert_eq!(files(&dir), 0);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn scripts_that_wipe_a_volume_get_time_for_its_size() {
+        if !is_root() {
+            return;
+        }
+        let cluster = Cluster::up(1);
+        let dir = loop_pool(&cluster);
+        cluster.ok("storage modify san timeout=5");
+        for script in ["create", "grow", "remove"] {
+            fs::write(format!("{dir}.{script}"), "sleep 7").unwrap();
+        }
+        let add = "instance add -t ext -o none --no-start";
+        cluster
+            .gnt(&format!("{add} -s 8M web1"))
+            .exits(1)
+            .says(&["timed out after 5 s", "parameter timeout"]);
+        cluster.ok(&format!("{add} -s 2G web2"));
+        cluster.ok("instance remove -f web2").does_not_say("timed out");
+        assert_eq!(files(&dir), 0);
+
+        // A growth counts with its new size.
+        fs::remove_file(format!("{dir}.create")).unwrap();
+        cluster.ok(&format!("{add} -s 8M web3"));
+        cluster.ok("instance grow-disk web3 0 2G");
+        cluster.ok("instance remove -f web3").does_not_say("timed out");
     }
 }

@@ -149,16 +149,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn the_store_of_5759b74_survives_kills_during_its_migration() {
-        survives_kills(BEFORE_RAFT, "master", store);
-    }
-
-    #[test]
-    fn the_store_of_8560023_survives_kills_during_its_migration() {
-        survives_kills(FIRST_RAFT, "master", store);
-    }
-
-    #[test]
     fn the_store_of_f737f81d_survives_kills_during_its_migration() {
         survives_kills(V0_2_0, "master", store);
     }
@@ -175,5 +165,19 @@ mod labs {
             }
             files
         });
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn the_store_of_5759b74_survives_kills_during_its_migration() {
+        survives_kills(BEFORE_RAFT, "master", store);
+    }
+
+    #[test]
+    fn the_store_of_8560023_survives_kills_during_its_migration() {
+        survives_kills(FIRST_RAFT, "master", store);
     }
 }

@@ -200,11 +200,6 @@ mod labs {
     use super::*;
 
     #[test]
-    fn a_cluster_of_5759b74_opens_whole_after_its_certificates_have_expired() {
-        opens_after_expiry(BEFORE_RAFT);
-    }
-
-    #[test]
     fn a_cluster_of_8560023_opens_whole_after_its_certificates_have_expired() {
         opens_after_expiry(FIRST_RAFT);
     }
@@ -217,5 +212,14 @@ mod labs {
     #[test]
     fn a_backup_of_8560023_is_restored() {
         backup_is_restored(FIRST_RAFT);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_cluster_of_5759b74_opens_whole_after_its_certificates_have_expired() {
+        opens_after_expiry(BEFORE_RAFT);
     }
 }

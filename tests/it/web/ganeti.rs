@@ -47,6 +47,35 @@ mod labs {
     use super::*;
 
     #[test]
+    fn ganetis_own_tests_of_the_api_pass() {
+        let Some(ganeti) = ganeti() else { return };
+        let cluster = guests::cluster(2);
+        let web = serve(&cluster, "");
+        // Only admins change job filters.
+        fs::write(cluster.dir().join("web/users"), "admin admin admin\n").unwrap();
+        let mut command = Command::new(python());
+        command.arg(tests_dir().join("python/ganeti_qa.py")).arg(ganeti);
+        command.args([&web.address, "admin", "admin", "node1", "node2", "tiny"]);
+        let output = start(command, "").finish_within(LIMIT).exits(0);
+        let steps: Vec<(&str, &str)> =
+            output.stdout.lines().filter_map(|line| line.split_once('\t')).collect();
+        assert_eq!(steps.len(), 26, "{output}");
+        let failed: Vec<&str> =
+            steps.iter().filter(|(_, result)| *result != "ok").map(|(step, _)| *step).collect();
+        assert_eq!(failed, FAILING.map(|(step, _)| step), "{output}");
+        assert!(output.stdout.contains("prepare-export"), "{output}");
+        // The suite skips these steps unless the disks are mirrored.
+        let jobs = cluster.ok("job list --no-headers --separator=: -o status,summary").stdout;
+        for operation in ["INSTANCE_MIGRATE", "INSTANCE_FAILOVER"] {
+            assert_eq!(jobs.matches(&format!("success:{operation}(")).count(), 2, "{jobs}");
+        }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
     fn ganetis_tools_balance_the_cluster() {
         let Some(ganeti) = ganeti() else { return };
         let cluster = Cluster::up(3);
@@ -76,30 +105,5 @@ mod labs {
         commands.arg(&script).env("PATH", path).env("MUSTER_SOCKET", cluster.socket());
         run(commands).exits(0);
         run(hbal()).exits(0).says(&["No solution found"]);
-    }
-
-    #[test]
-    fn ganetis_own_tests_of_the_api_pass() {
-        let Some(ganeti) = ganeti() else { return };
-        let cluster = guests::cluster(2);
-        let web = serve(&cluster, "");
-        // Only admins change job filters.
-        fs::write(cluster.dir().join("web/users"), "admin admin admin\n").unwrap();
-        let mut command = Command::new(python());
-        command.arg(tests_dir().join("python/ganeti_qa.py")).arg(ganeti);
-        command.args([&web.address, "admin", "admin", "node1", "node2", "tiny"]);
-        let output = start(command, "").finish_within(LIMIT).exits(0);
-        let steps: Vec<(&str, &str)> =
-            output.stdout.lines().filter_map(|line| line.split_once('\t')).collect();
-        assert_eq!(steps.len(), 26, "{output}");
-        let failed: Vec<&str> =
-            steps.iter().filter(|(_, result)| *result != "ok").map(|(step, _)| *step).collect();
-        assert_eq!(failed, FAILING.map(|(step, _)| step), "{output}");
-        assert!(output.stdout.contains("prepare-export"), "{output}");
-        // The suite skips these steps unless the disks are mirrored.
-        let jobs = cluster.ok("job list --no-headers --separator=: -o status,summary").stdout;
-        for operation in ["INSTANCE_MIGRATE", "INSTANCE_FAILOVER"] {
-            assert_eq!(jobs.matches(&format!("success:{operation}(")).count(), 2, "{jobs}");
-        }
     }
 }

@@ -68,7 +68,7 @@ impl Service<http::Request<Body>> for Between {
     }
 }
 
-mod labs {
+mod long {
     use super::*;
 
     #[test]
