@@ -1,6 +1,9 @@
 //! Copies that follow the disk of a running guest on another node, and what becomes of them when a part dies or hangs.
 
-use std::net::TcpStream;
+use std::{
+    io::Write,
+    net::{TcpListener, TcpStream},
+};
 
 use muster_proto::v1::{MirrorStatus, MirrorSync, RunState};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
@@ -90,6 +93,29 @@ async fn copies_follow_a_writing_guest_and_are_the_same_after_a_good_end() {
     one.is_same(2, &three, 22);
     assert!(one.records(2) > copied);
     assert_eq!(three.bench.program.state().await.served_copies, Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn a_peer_that_falls_silent_in_the_handshake_does_not_hang_the_guest() {
+    let ca = new_ca();
+    let (one, two) = (Host::start(&ca, 1).await, Host::start(&ca, 2).await);
+    one.disk(2).await;
+    two.disk(12).await;
+    one.bench.call(start_paused(guest("small"))).await.unwrap();
+    let listener = TcpListener::bind(format!("{}:0", two.address)).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    // It passes the daemon's probe, and keeps every connection open.
+    std::thread::spawn(move || {
+        Vec::from_iter(
+            listener.incoming().flatten().map(|mut stream| (stream.write_all(b"NBDMAGIC"), stream)),
+        )
+    });
+    let error = one.mirror(2, &two, (12, port.into()), MirrorSync::Full).await.unwrap_err();
+    assert!(error.contains("timeout"), "{error}");
+
+    let copy = (12, two.serve(12, "node1").await.unwrap());
+    one.mirror(2, &two, copy, MirrorSync::Full).await.unwrap();
+    one.is(12, MirrorStatus::Ready).await;
 }
 
 /// Opens more idle connections to a copy's port than its server accepts.

@@ -25,9 +25,10 @@ const DROP_FIN_AND_RST: [SockFilter; 4] = [
     SockFilter::new(0x06, 0, 0, u32::MAX), // ret: accept
 ];
 
-/// Attaches the filter to the connection that a QEMU process has to a server.
+/// Attaches the filter to all connections that a QEMU process has to a server: an attempt that timed out may have left one.
 pub(super) fn hide_end(pid_file: &Path, server: SocketAddr) -> io::Result<()> {
     let (pid, handle) = process::open(pid_file)?.ok_or(Errno::SRCH)?;
+    let mut is_connected = false;
     for entry in fs::read_dir(format!("/proc/{pid}/fd"))?.flatten() {
         let is_socket =
             fs::read_link(entry.path()).is_ok_and(|to| to.to_string_lossy().starts_with("socket:"));
@@ -40,8 +41,9 @@ pub(super) fn hide_end(pid_file: &Path, server: SocketAddr) -> io::Result<()> {
         };
         if socket.peer_addr().is_ok_and(|peer| peer.as_socket() == Some(server)) {
             socket.set_tcp_user_timeout(Some(RETRANSMIT_LIMIT))?;
-            return socket.attach_filter(&DROP_FIN_AND_RST);
+            socket.attach_filter(&DROP_FIN_AND_RST)?;
+            is_connected = true;
         }
     }
-    Err(Errno::NOTCONN.into())
+    if is_connected { Ok(()) } else { Err(Errno::NOTCONN.into()) }
 }

@@ -41,6 +41,9 @@ const END_LIMIT: Duration = Duration::from_secs(4);
 const CUT_LIMIT: Duration = Duration::from_secs(4);
 /// How long requests may take to fail once their connection was cut.
 const FAIL_LIMIT: Duration = Duration::from_secs(1);
+/// How long QEMU tries to connect to a replica, in seconds. Its main loop waits meanwhile, and [`yank`] has no effect before the
+/// handshake has ended.
+const OPEN_LIMIT_S: u32 = 5;
 /// A node's name has at most 31 characters; so many of a uuid, the last ones, tell copies apart.
 const NAME_DIGITS: usize = 24;
 /// Writes within one chunk of a mirror wait for each other, so a chunk is as small as a guest's blocks.
@@ -101,7 +104,7 @@ impl Peer<'_> {
         json!({
             "driver": "nbd", "node-name": name, "export": copy.to_string(),
             "server": { "type": "inet", "host": self.address.to_string(), "port": self.port.to_string() },
-            "tls-creds": Names::of(copy).credentials, "tls-hostname": self.name,
+            "tls-creds": Names::of(copy).credentials, "tls-hostname": self.name, "open-timeout": OPEN_LIMIT_S,
             // Holes and zeros become holes of the replica. That holds for `disk_discard=ignore` too: a guest's TRIM requests
             // never get here, because QEMU's mirror filter drops them.
             "discard": "unmap", "detect-zeroes": "unmap",

@@ -126,7 +126,7 @@ impl Mirroring {
         (copy, port): (Uuid, u16),
         node: &DiskNode,
     ) -> Result<(), HypervisorError> {
-        // QEMU would wait for its greeting without a limit, and the guest with it.
+        // Unlike QEMU's own attempt, this one does not stall the guest.
         if !greets((target.address, port).into()).await {
             let words = format!("{} did not respond in time on the port of replica {copy}", target.peer);
             return Err(refused(guest.instance, words));
