@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use muster_proto::transport::is_not_the_master;
+use muster_core::refusal::Reason;
+use muster_proto::transport::{is_not_the_master, refusal_of};
 use muster_proto::v1;
 use muster_proto::v1::job_event::Event;
 use muster_proto::v1::job_service_client::JobServiceClient;
@@ -73,7 +74,7 @@ impl Masters {
         })
     }
 
-    /// Tries again while the master is away; any other refusal, and a master that stays away, is a fault.
+    /// Tries again while the master or a node that the job needs is away. Any other refusal, or a lasting absence, is a fault.
     fn until_answered<T>(&self, what: &str, mut attempt: impl FnMut(&Path) -> Result<T, RpcError>) -> T {
         let deadline = Instant::now() + ANSWER_LIMIT;
         loop {
@@ -83,7 +84,8 @@ impl Masters {
                 Err(error) => error,
             };
             if let RpcError::Status(status) = &error {
-                let away = matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled);
+                let away = matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled)
+                    || refusal_of(status).cause.reason == Reason::NodeUnavailable;
                 assert!(
                     away || status.code() == Code::Internal || is_not_the_master(status),
                     "{what}: {error}"
