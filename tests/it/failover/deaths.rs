@@ -158,7 +158,7 @@ fn add_old_jobs(group: &Group, count: u32) {
         let mut add = Command::new("python3");
         add.arg("-c").arg(include_str!("old_jobs.py")).arg(count.to_string());
         add.args((1..=NODES).map(|node| group.cluster.node_dir(node).join("state/master/cluster.db")));
-        cluster::run(add)
+        cluster::start(add, "").finish_within(std::time::Duration::from_secs(900))
     };
     // A store is written a moment after its log.
     wait_for("each store has the first jobs", || add(0).status.success());
