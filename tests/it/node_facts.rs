@@ -58,6 +58,8 @@ fn facts_are_kept_shown_and_told_to_scripts() {
         "(echo $GANETI_NODE_NAME $GANETI_NODE_OS_NAME $GANETI_NODE_OS_VERSION; cat \"$GANETI_FACTS_PATH\") >{0}.new && mv {0}.new {0}",
         told.display()
     );
+    // The events of the earlier changes may still be queued.
+    let body = format!("[ \"$GANETI_NODE_OS_VERSION\" = 2 ] || exit 0\n{body}");
     cluster.script(1, "node-facts-post.d", "10-tell", &body);
     host_says(&cluster, 2, "2");
     assert_eq!(info(&cluster, "--live")["os_version"], "2");
