@@ -22,11 +22,18 @@ use crate::{
 fn reach_switchover(site: &Site, guest: &mut Guest) -> u64 {
     site.cluster.faults(3, "[mirror]\nhold_ms = 60000\n");
     let job = site.cluster.submit("instance migrate -f web1");
+    wait_until_sent(guest);
+    wait_for("the master has recorded the transfer", || {
+        site.cluster.ok(&format!("job info {job}")).stdout.contains("stop serving replicas")
+    });
+    job
+}
+
+fn wait_until_sent(guest: &mut Guest) {
     wait_for("the mirror has ended", || {
         guest.monitor.execute("query-migrate", json!({}))["status"] == "pre-switchover"
             && guest.other_drivers().is_empty()
     });
-    job
 }
 
 fn release_switchover(site: &Site) {
@@ -173,6 +180,36 @@ mod labs {
 
 mod long {
     use super::*;
+
+    #[test]
+    fn a_transfer_whose_end_no_daemon_has_recorded_is_undone() {
+        let site = Site::new(Variant::Plain);
+        let (cluster, mut guest) = (&site.cluster, site.add_guest(MIRRORED));
+        guest.write_extents();
+        cluster.ok("cluster modify -H migration_bandwidth=1");
+        let job = cluster.submit("instance migrate -f web1");
+        wait_for("it is sent", || guest.monitor.execute("query-migrate", json!({}))["status"] == "active");
+        cluster.devcluster(&["pause", "master"]).exits(0);
+        let journal = fs::read_dir(cluster.node_dir(2).join("state/node/calls/node")).unwrap().flatten();
+        let journal = Vec::from_iter(journal.map(|it| (fs::read(it.path()).unwrap(), it.path())));
+        guest.monitor.execute("migrate-set-parameters", json!({ "max-bandwidth": 1 << 30 }));
+        wait_until_sent(&mut guest);
+        cluster.devcluster(&["kill", "master"]).exits(0);
+        // As if the source had died before it recorded the result, so that the step runs again.
+        cluster.devcluster(&["kill", "node2"]).exits(0);
+        for (content, path) in journal {
+            fs::write(path, content).unwrap();
+        }
+        cluster.devcluster(&["start", "node2"]).exits(0);
+        wait_for("the guest runs", || guest.monitor.execute("query-status", json!({}))["running"] == true);
+        guest.write_some();
+
+        cluster.devcluster(&["start", "master"]).exits(0);
+        assert!(!settle(cluster, job));
+        cluster.gnt(&format!("job info {job}")).says(&["only 0 of its 1 disks have a mirror in sync"]);
+        assert_eq!((cluster.instance("web1").primary.as_str(), machines(cluster)), ("node2", 1));
+        site.assert_intact(&mut guest);
+    }
 
     #[test]
     fn multifd_needs_two_processes_of_qemu_10_and_no_low_bandwidth_limit() {
