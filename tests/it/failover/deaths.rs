@@ -113,6 +113,8 @@ impl Death for FullDisk {
 /// somebody gives when the master has just died: until its job was accepted, and until it has ended.
 fn run(what: &str, group: &Group, count: u32, death: &mut dyn Death) {
     let all: Vec<u32> = (1..=NODES).collect();
+    // Candidates that have just started with a large store may take longer than a command waits.
+    group.master(&all);
     group.gnt("instance add -t diskless -n node1 -o none --no-start typed").exits(0);
     let ((accepted, ended), answered) = Load::run(group, |load| {
         let (mut accepted, mut ended) = (Vec::new(), Vec::new());
