@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 
 case "${1-}" in
 '' | --labs | --kvm) ;;
---long) export MUSTER_TEST_LONG=1 ;;
+--long) export MUSTER_TEST_LONG=1 NEXTEST_PROFILE=long ;;
 *)
     echo "usage: deploy/test.sh [--labs|--kvm|--long]" >&2
     exit 2
@@ -85,14 +85,14 @@ run_tests() {
         cargo nextest run --workspace -- "$@" || failed=1
         echo "The slowest tests, in seconds:"
         sed -n 's/.*<testcase name="\([^"]*\)" classname="\([^"]*\)".* time="\([^"]*\)".*/\3 \2 \1/p' \
-            "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml" | sort -rn | head -n 20
+            "${CARGO_TARGET_DIR:-target}/nextest/${NEXTEST_PROFILE:-default}/junit.xml" | sort -rn | head -n 20
         # Each name with the start of its panic message, since a truncated log may lack the failed attempt.
         flaky=$(awk -F'"' '
             /<testcase / { name = $2 }
             /<flakyFailure/ { print "- " name; left = 12; sub(/^[^>]*>/, "") }
             /^stack backtrace:/ { left = 0 }
             left-- > 0 { if (sub(/<\/flakyFailure>/, "")) left = 0; print "    " substr($0, 1, 200) }
-        ' "${CARGO_TARGET_DIR:-target}/nextest/default/junit.xml")
+        ' "${CARGO_TARGET_DIR:-target}/nextest/${NEXTEST_PROFILE:-default}/junit.xml")
         if [ -n "$flaky" ]; then
             echo "These tests failed, and passed when retried:"
             echo "$flaky"
