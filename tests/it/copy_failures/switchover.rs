@@ -49,12 +49,18 @@ fn resumes_without_a_master(meanwhile: impl FnOnce(&Site)) {
     cluster.devcluster(&["kill", "master"]).exits(0);
     release_switchover(&site);
     meanwhile(&site);
+    assert_undone(&site, guest, job, "the master did not continue the migration within 15 s");
+}
+
+/// Checks that the guest resumes on its source while the master is dead, and that the restarted master fails the job.
+fn assert_undone(site: &Site, mut guest: Guest, job: u64, error: &str) {
+    let cluster = &site.cluster;
     wait_for("the guest runs", || guest.monitor.execute("query-status", json!({}))["running"] == true);
     guest.write_some();
 
     cluster.devcluster(&["start", "master"]).exits(0);
     assert!(!settle(cluster, job));
-    cluster.gnt(&format!("job info {job}")).says(&["the master did not continue the migration within 15 s"]);
+    cluster.gnt(&format!("job info {job}")).says(&[error]);
     assert_eq!((cluster.instance("web1").primary.as_str(), machines(cluster)), ("node2", 1));
     assert_eq!(processes_on(cluster, 2), [pid(cluster, 2, "web1")], "no server is left on standby");
     site.assert_intact(&mut guest);
@@ -201,14 +207,7 @@ mod long {
             fs::write(path, content).unwrap();
         }
         cluster.devcluster(&["start", "node2"]).exits(0);
-        wait_for("the guest runs", || guest.monitor.execute("query-status", json!({}))["running"] == true);
-        guest.write_some();
-
-        cluster.devcluster(&["start", "master"]).exits(0);
-        assert!(!settle(cluster, job));
-        cluster.gnt(&format!("job info {job}")).says(&["only 0 of its 1 disks have a mirror in sync"]);
-        assert_eq!((cluster.instance("web1").primary.as_str(), machines(cluster)), ("node2", 1));
-        site.assert_intact(&mut guest);
+        assert_undone(&site, guest, job, "only 0 of its 1 disks have a mirror in sync");
     }
 
     #[test]
