@@ -18,7 +18,22 @@ fn main() -> ExitCode {
     if let Some(ended) = ended {
         return ended;
     }
+    pin_malloc_thresholds();
     let about = "Runs a cluster's instances and hook scripts on this host";
     let version = env!("MUSTER_LONG_VERSION");
     muster_node::main::<GuestCommand>(process, "muster-noded", version, about, &[HOOKS, GUESTS])
+}
+
+/// Makes glibc return large buffers to the kernel.
+///
+/// By default its thresholds rise with the largest block freed so far (mallopt(3)). After an upload's FUSE buffer
+/// of 16 MiB, each arena would keep up to 32 MiB, and there are up to eight arenas per CPU.
+fn pin_malloc_thresholds() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: it takes no pointers, and no other thread exists yet.
+    unsafe {
+        // The chunks of a disk copy stay below this, so their memory is reused.
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 4 << 20);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
+    }
 }

@@ -97,6 +97,28 @@ fn a_schedule_takes_a_time_zone_and_an_interval() {
 mod long {
     use super::*;
 
+    /// Each mount has a buffer of 16 MiB, which the allocator must not keep.
+    #[test]
+    fn uploads_do_not_grow_the_node_daemon() {
+        if !has_fuse() {
+            return;
+        }
+        let cluster = Cluster::up(2);
+        create(&cluster, 1);
+        let _vault = Vault::new().add(&cluster, "");
+        let pid = std::fs::read_to_string(cluster.node_dir(2).join("noded.pid")).unwrap();
+        let pid = rustix::process::Pid::from_raw(pid.trim().parse().unwrap()).unwrap();
+        let upload = |_| {
+            scramble(&cluster, 0, 1);
+            cluster.ok("backup export -n node2 --remote vault web1");
+            let used = crate::guests::process_status(pid, "RssAnon");
+            used.trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
+        };
+        let used_mib: Vec<_> = (0..6).map(upload).collect();
+        assert_eq!(stored(&cluster, "generation"), "1 2 3 4 5 6");
+        assert!(used_mib[5] < used_mib[0] + 16, "{used_mib:?}");
+    }
+
     #[test]
     fn restic_0_18_uploads_and_prunes() {
         if !has_fuse() {
