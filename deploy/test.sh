@@ -73,8 +73,9 @@ if [ -n "${MUSTER_TEST_LONG-}" ]; then
     for release in tests/releases/*/listings.json; do
         tests/releases/build.sh "$(basename "$(dirname "$release")")"
     done
-    step "a release build, for the cluster of 1,000 nodes"
+    step "a release build, for the cluster of 1,000 nodes, the benchmark and the simulator"
     cargo build --quiet --release --workspace
+    release_dir=${CARGO_TARGET_DIR:-target}/release
 fi
 
 step "tiers"
@@ -145,14 +146,14 @@ if [ -n "${MUSTER_TEST_LONG-}" ]; then
         fi
     fi
     step "benchmark of disk copies"
-    python3 -B tests/bench
+    python3 -B tests/bench --programs "$release_dir"
     step "simulator, a hundred thousand seeds"
-    cargo run --release -p muster-tests --bin sim -- --seeds 100000
-    cargo run --release -p muster-tests --bin sim -- --seeds 6000 --waits
-    cargo run --release -p muster-tests --bin sim -- --seeds 6000 --waits --placement
-    cargo run --release -p muster-tests --bin sim -- --seeds 1000 --storage --events 600 --faults 80 --deaths 10
-    cargo run --release -p muster-tests --bin sim -- --seeds 1000 --storage --offsite --events 600 --faults 80 --deaths 10
-    cargo run --release -p muster-tests --bin sim -- --seeds 10000 --recovery
+    "$release_dir/sim" --seeds 100000
+    "$release_dir/sim" --seeds 6000 --waits
+    "$release_dir/sim" --seeds 6000 --waits --placement
+    "$release_dir/sim" --seeds 1000 --storage --events 600 --faults 80 --deaths 10
+    "$release_dir/sim" --seeds 1000 --storage --offsite --events 600 --faults 80 --deaths 10
+    "$release_dir/sim" --seeds 10000 --recovery
 fi
 if [ -s "$MUSTER_NOT_RUN" ]; then
     echo "This machine could not run:"
