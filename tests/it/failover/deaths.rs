@@ -189,7 +189,7 @@ mod labs {
 mod long {
     use super::*;
 
-    /// What is archived, and what lists show of it, costs a new master no time.
+    /// The jobs are still listed, so each new master loads their summaries.
     #[test]
     fn nothing_is_lost_when_the_master_of_many_old_jobs_is_killed() {
         let group = Group::up();
