@@ -5,7 +5,7 @@
 //! | 1 | 5759b74 |
 //! | 2 | 8560023 |
 //! | 3 | 0.2.0, which also speaks 2: see [`crate::convert::protocol2`] |
-//! | 4 | 0.3.0, which also speaks 2 and 3: nodes confirm and list what they store, and copy disks to each other |
+//! | 4 | 0.3.0 and 0.4.0, which also speak 2 and 3: nodes confirm and list what they store, and copy disks to each other |
 //!
 //! Raise `newest` when the other side must understand a change to act correctly, and `oldest` only when the code for an older
 //! protocol is removed. A field that may be ignored needs neither.

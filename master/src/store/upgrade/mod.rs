@@ -6,6 +6,7 @@
 //! | 1 | 8560023 | Raft; the number was reset |
 //! | 3 | 0.2.0 | instances have lists of disks and NICs, and parameters; log entries and messages carry the format |
 //! | 4 | 0.3.0 | new calls, edits and optional fields, which an older master would drop or fail to read |
+//! | 5 | 0.4.0 | the records of format 4 open unchanged |
 //!
 //! To change what is stored, raise [`FORMAT_VERSION`] and append a [`Step`] for the format before. The same steps convert live and
 //! archived records, backups, and the log entries and snapshots of an older leader. A step therefore sees one record at a time, and
@@ -30,7 +31,7 @@ use super::{
 };
 
 /// The format that is written.
-pub const FORMAT_VERSION: u32 = 4;
+pub const FORMAT_VERSION: u32 = 5;
 /// The format of release 5759b74.
 pub const FORMAT_BEFORE_RAFT: u32 = 2;
 /// The format of release 8560023, whose log entries do not name it.
@@ -62,6 +63,7 @@ pub(super) const FORMAT: Format = Format {
         Step { from: FORMAT_BEFORE_RAFT, convert: Some(before_raft::convert) },
         Step { from: FORMAT_FIRST_RAFT, convert: Some(first_raft::convert) },
         Step { from: 3, convert: None },
+        Step { from: 4, convert: None },
     ],
 };
 
