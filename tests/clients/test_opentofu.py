@@ -249,6 +249,60 @@ def test_a_saved_plan_destroys_no_more_than_it_showed(tofu, cluster):
     assert "web1" in cluster.instances() and not tofu.stored()
 
 
+def test_an_ignored_os_is_not_installed(tofu, cluster):
+    for image in ("old", "new"):
+        cluster.add_image(image)
+    fixed = {"allow_restart": True, "allow_data_loss": True, "lifecycle": {"ignore_changes": ["os"]}}
+    tofu.guest(**fixed, os="old", notes="one")
+    tofu(APPLY)
+    [volume] = cluster.query("instance list -o disk.volumes web1")[0]["disk.volumes"]
+    [disk] = cluster.dir.glob(f"node*/storage/{volume}*")
+    with disk.open("r+b") as file:
+        file.write(b"my data")
+    for notes, permissions in [("two", {}), ("three", {"allow_restart": False, "allow_data_loss": False})]:
+        tofu.guest(**fixed | permissions, os="new", notes=notes)
+        tofu("plan -out=plan")
+        tofu("apply plan")
+        assert (described(cluster)["os"], described(cluster)["notes"]) == ("old", notes)
+        assert disk.read_bytes().startswith(b"my data")
+        tofu.assert_empty_plan()
+
+
+@pytest.mark.parametrize("ignored", [["disks", "tags", "running", 'hv_params["cpu_type"]'], "all"])
+def test_ignored_arguments_keep_their_outside_changes(tofu, cluster, ignored):
+    fixed = {
+        "disks": [{"name": "root", "size": "16M"}],
+        "tags": ["web"],
+        "running": False,
+        "hv_params": {"cpu_type": "max"},
+        "allow_restart": True,
+        "allow_data_loss": True,
+        "lifecycle": {"ignore_changes": ignored},
+    }
+    tofu.guest(**fixed, notes="one")
+    tofu(APPLY)
+    cluster.gnt("instance modify --disk add:size=16M,name=data -H cpu_type=qemu64 web1")
+    cluster.gnt("instance add-tags web1 before")
+    cluster.gnt("instance start web1")
+    tofu.guest(**fixed, notes="two")
+    tofu("plan -out=plan")
+    cluster.gnt("instance add-tags web1 after")
+    expected = described(cluster) | {"notes": "one" if ignored == "all" else "two"}
+    tofu("apply plan")
+    assert described(cluster) == expected
+
+
+def test_a_saved_plan_restarts_no_guest_that_it_saw_stopped(tofu, cluster):
+    tofu.guest(allow_restart=True)
+    tofu(APPLY)
+    cluster.gnt("instance shutdown web1")
+    tofu.guest(allow_restart=True, hv_params={"cpu_type": "max"})
+    assert "Stops or restarts" not in tofu("plan -out=plan")
+    cluster.gnt("instance start web1")
+    assert "Make a new plan" in tofu("apply plan", exits=1)
+    assert "Stops or restarts a guest: instance web1" in tofu(APPLY)
+
+
 def test_a_failed_update_is_not_recorded_as_reached(tofu, cluster):
     tofu.guest()
     tofu(APPLY)

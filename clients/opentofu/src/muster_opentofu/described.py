@@ -68,7 +68,7 @@ class Described(Resource):
         if not changes:
             return prior
         if is_known(config):
-            plan = self.ask(self._description(config, prior), config, prior["id"])
+            plan = self._plan_change(prior, prior | changes)
             if plan.action == "none" and all(self._is_canonical(name, prior, plan) for name in changes):
                 return prior
             self._dry_run(plan, prior)
@@ -95,12 +95,19 @@ class Described(Resource):
         return self._reached(planned | {"id": job.result["uuid"]})
 
     def update(self, prior: State, config: State, planned: State) -> State:
-        self._run(self.ask(self._description(config, prior), config, prior["id"]), prior, dry_run=False)
+        # Not from `config`, which at this point has the values that ignore_changes kept out of the plan.
+        self._run(self._plan_change(prior, planned), prior, dry_run=False)
         return self._reached(planned)
 
     def destroy(self, prior: State) -> None:
         if plan := self._ask_if_exists({"name": prior["name"]}, prior["id"], absent=True):
             self._run(plan, prior, dry_run=False)
+
+    def _plan_change(self, prior: State, planned: State) -> v1.ChangePlan:
+        """Asks for only the fields that OpenTofu shows as changed. The others keep their values in the cluster."""
+        shown = [name for name in self.fields if name == "name" or planned[name] != prior[name]]
+        description = self._description({name: planned[name] for name in shown}, {name: prior[name] for name in shown})
+        return self.ask(description, planned, prior["id"])
 
     def _description(self, values: State, prior: State) -> State:
         """Returns the fields that are set. Parameters that only the prior state has go back to their defaults."""
@@ -141,11 +148,11 @@ class Described(Resource):
             self.warn("Destroys data", "\n".join(step.title for step in plan.steps if step.destroys_data))
 
     def _run(self, plan: v1.ChangePlan, prior: State, *, dry_run: bool) -> v1.Job | None:
-        """Runs a plan's job. It destroys data only if the object is still the one that OpenTofu's plan has shown."""
+        """Runs a plan's job. It destroys data or stops a guest only if the object is as OpenTofu's plan saw it."""
         serial = None
         if not prior:
             serial = 0
-        elif plan.destroys_data:
+        elif plan.destroys_data or plan.restarts:
             serial = prior["serial"]
             if serial is None:
                 raise muster.Refused(f"the state of {self.title} is incomplete", "conflict")
