@@ -37,6 +37,8 @@ pub struct Catalog {
     pub unknown: u64,
     /// In the order of their upload.
     data: Vec<(SnapshotId, Label)>,
+    /// Every snapshot that restic has read, including those of other programs.
+    read: BTreeSet<SnapshotId>,
 }
 
 impl Catalog {
@@ -57,6 +59,7 @@ impl Catalog {
         for Snapshot { id, original, tags } in
             serde_json::from_str::<Option<Vec<_>>>(json)?.unwrap_or_default()
         {
+            catalog.read.insert(id.clone());
             match Label::parse(&tags) {
                 Some((Kind::Data, label)) => {
                     ids.insert((label.id, original.unwrap_or_else(|| id.clone())), id.clone());
@@ -80,6 +83,20 @@ impl Catalog {
         }
         catalog.backups.sort_by_key(|it| (it.label.created_ms, it.label.generation, it.label.id));
         Ok(catalog)
+    }
+
+    /// Returns those of a repository's snapshot files that this list lacks.
+    pub fn unread<'a>(&self, files: &'a BTreeSet<SnapshotId>) -> Vec<&'a SnapshotId> {
+        files.iter().filter(|id| !self.read.contains(id)).collect()
+    }
+
+    /// Leaves out the snapshots of other clusters.
+    #[must_use]
+    pub fn of_cluster(mut self, cluster: Uuid) -> Self {
+        self.backups.retain(|it| it.label.cluster == cluster);
+        self.broken.retain(|(_, label)| label.cluster == cluster);
+        self.data.retain(|(_, label)| label.cluster == cluster);
+        self
     }
 
     /// Returns the snapshot whose segments an upload need not read: its own checkpoint, or else the instance's last one.

@@ -72,6 +72,12 @@ fn pruning_spares_other_clusters_the_newest_backup_and_an_unfinished_upload() {
 }
 
 #[test]
+fn a_snapshot_file_that_the_list_lacks_is_unread() {
+    let files = ["1", "5", "a", "d", "e", "f"].map(|id| SnapshotId::try_from(id.repeat(64)).unwrap());
+    assert_eq!(digits(example().unread(&files.into())), "5d");
+}
+
+#[test]
 fn a_name_that_two_instances_had_is_not_guessed() {
     let choose = |owner: Option<u128>, generation, allows_namesake| {
         let wanted = Wanted { name: "web1", owner: owner.map(Uuid::from_u128), allows_namesake, generation };

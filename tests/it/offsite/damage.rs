@@ -55,6 +55,47 @@ fn damage_is_named(cluster: &Cluster) {
     cluster.ok("cluster verify").does_not_say("ORPHAN");
 }
 
+/// Keeps a copy of generation 1's record, truncates its file, and prints that file's path.
+const TRUNCATE_RECORD: &str = r#"
+f=repo/snapshots/$(restic snapshots --json --tag kind=record,generation=1 | jq -r '.[0].id')
+cp $f record
+chmod u+w $f
+truncate -s 100 $f
+echo $f"#;
+
+fn an_unread_record_stops_the_pruning(cluster: &Cluster) {
+    let (first, vault) = (create(cluster, 1), Vault::new().add(cluster, "--keep-last 7"));
+    cluster.ok("backup export -n node1 --remote vault web1");
+    scramble(cluster, 0, 1);
+    cluster.ok("backup export -n node1 --remote vault web1");
+    let ids = stored(cluster, "id");
+    let damage = || {
+        let file = vault.sh(cluster, TRUNCATE_RECORD).exits(0).stdout.trim().to_owned();
+        // As if another node had uploaded it.
+        std::fs::remove_dir_all(cluster.node_dir(1).join("state/restic/cache")).unwrap();
+        file
+    };
+    let file = damage();
+    let snapshots = || vault.sh(cluster, "ls repo/snapshots").exits(0).stdout;
+    let before = snapshots();
+    let forget = format!("prune --forget {}", ids.split(' ').next().unwrap());
+    for verb in ["prune", &forget, "check"] {
+        let refusal = cluster.gnt(&format!("backup remote {verb} vault")).exits(1);
+        assert_eq!(snapshots(), before, "{verb}");
+        refusal.says(&["cannot read 1 of", file.trim_start_matches("repo/")]);
+    }
+
+    vault.sh(cluster, &format!("cp record {file}")).exits(0);
+    cluster.ok("backup remote prune vault");
+    assert!(restored(cluster, 1) == first);
+
+    // The manual's remedy for a file that is lost for good.
+    vault.sh(cluster, &format!("rm {}", damage())).exits(0);
+    cluster.ok("backup remote prune vault");
+    assert_eq!(stored(cluster, "generation"), "2");
+    assert!(restored(cluster, 2) == disks(cluster, "web1"));
+}
+
 fn refusals_are_named(cluster: &Cluster) {
     let ((server, vault), content) = (Server::start(), create(cluster, 1));
     let vault = vault.add(cluster, &format!("{CREDENTIALS} --append-only yes"));
@@ -99,6 +140,11 @@ fn with_installed(test: impl FnOnce(&Cluster)) {
     }
 }
 
+#[test]
+fn a_prune_deletes_nothing_while_a_record_cannot_be_read() {
+    with_installed(an_unread_record_stops_the_pruning);
+}
+
 mod labs {
     #[test]
     fn a_wrong_key_a_missing_segment_and_a_damaged_pack_are_errors() {
@@ -112,6 +158,11 @@ mod long {
     #[test]
     fn restic_0_18_names_damage() {
         with_0_18(damage_is_named);
+    }
+
+    #[test]
+    fn restic_0_18_deletes_nothing_while_a_record_cannot_be_read() {
+        with_0_18(an_unread_record_stops_the_pruning);
     }
 
     #[test]

@@ -1,13 +1,14 @@
 //! Runs restic's commands on one remote. Secrets reach it only through its environment and through private files.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File},
     io::{Read, Seek},
     path::Path,
     time::Duration,
 };
 
-use muster_core::offsite::{Backend, Catalog, RemoteAccess};
+use muster_core::offsite::{Backend, Catalog, RemoteAccess, SnapshotId};
 use muster_host::{Command, MODE_PRIVATE, OpenFiles, failed, make_private_dir, write_atomic};
 use tempfile::TempDir;
 
@@ -106,8 +107,8 @@ impl<'a> Restic<'a> {
         // The daemon's service leaves its children running, and a second restic must not work beside an orphan.
         let mut arguments = vec!["--pdeathsig=INT".to_owned(), program.display().to_string()];
         arguments.extend(words.iter().map(|word| (*word).to_owned()).chain(self.options.iter().cloned()));
-        let patience =
-            if matches!(words, ["cat" | "init" | "snapshots", ..]) { QUERY_PATIENCE } else { PATIENCE };
+        let is_query = matches!(words, ["cat" | "init" | "list" | "snapshots", ..]);
+        let patience = if is_query { QUERY_PATIENCE } else { PATIENCE };
         let start = || {
             let ((output, stdout), (errors, log)) = (pipe()?, pipe()?);
             stdin.map_or(Ok(()), |mut file| file.rewind())?;
@@ -157,11 +158,40 @@ impl<'a> Restic<'a> {
         self.while_locked(|| self.output(&words, Some(content))).map(drop)
     }
 
-    /// Lists the snapshots that have any of these tags; without tags, all.
+    /// Lists the snapshots that have any of these tags. restic leaves out those that it cannot read, and still succeeds.
     pub(super) fn catalog(&self, tags: &[String]) -> Result<Catalog> {
-        let mut words = vec!["snapshots", "--no-lock", "--json"];
-        words.extend(tags.iter().flat_map(|tag| ["--tag", tag]));
-        Catalog::parse(&self.run(&words)?).map_err(|error| {
+        self.snapshots(&Vec::from_iter(tags.iter().flat_map(|tag| ["--tag", tag])))
+    }
+
+    /// Lists all snapshots, or fails. Without its record, the data of a good backup looks abandoned.
+    pub(super) fn complete_catalog(&self) -> Result<Catalog> {
+        // The files come first, so that another cluster's upload in between does not count as unread.
+        let files = self.snapshot_files()?;
+        let mut catalog = self.snapshots(&[])?;
+        if !catalog.unread(&files).is_empty() {
+            // Release 0.14 keeps a bad reply in its cache.
+            catalog = self.snapshots(&["--no-cache"])?;
+        }
+        let unread = catalog.unread(&files);
+        let Some(first) = unread.first() else { return Ok(catalog) };
+        Err(BackupError::Refused(format!(
+            "restic cannot read {} of its {} snapshots, such as snapshots/{}, so nothing was deleted: try again, \
+             and repair the file if the error stays",
+            unread.len(),
+            files.len(),
+            first.as_str()
+        )))
+    }
+
+    /// Lists the names of the snapshots' files, without reading them.
+    pub(super) fn snapshot_files(&self) -> Result<BTreeSet<SnapshotId>> {
+        let names = self.run(&["list", "--no-lock", "snapshots"])?;
+        Ok(names.lines().filter_map(|name| SnapshotId::try_from(name.to_owned()).ok()).collect())
+    }
+
+    fn snapshots(&self, flags: &[&str]) -> Result<Catalog> {
+        let json = self.run(&[&["snapshots", "--no-lock", "--json"], flags].concat())?;
+        Catalog::parse(&json).map_err(|error| {
             BackupError::Refused(format!("restic printed an invalid list of snapshots: {error}"))
         })
     }

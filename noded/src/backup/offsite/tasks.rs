@@ -44,12 +44,12 @@ pub(in crate::backup) fn perform(
             remove_file(&path)?;
             restic.save(CONFIGURATION_FILE, &archive, &label.tags(&Kind::Configuration))
         }
-        RemoteTask::Check { reads_data } => check(&restic, &restic.catalog(&[])?, *reads_data),
+        RemoteTask::Check { reads_data } => check(&restic, &restic.complete_catalog()?, *reads_data),
         RemoteTask::Prune { forget, .. } if !forget.is_empty() => {
-            delete(&restic, named(&restic.catalog(&[])?, forget)?)
+            delete(&restic, named(&restic.complete_catalog()?, forget)?)
         }
         RemoteTask::Prune { cluster, retention, now_ms, .. } => {
-            let catalog = restic.catalog(&[format!("cluster={cluster}")])?;
+            let catalog = restic.complete_catalog()?.of_cluster(*cluster);
             let expired = catalog.expired(*cluster, *retention);
             if !expired.is_empty() {
                 // An expired backup may be the last one that is whole.
@@ -89,13 +89,8 @@ fn delete(restic: &Restic<'_>, groups: [BTreeSet<&SnapshotId>; 2]) -> Result<()>
             restic.run(&[&["forget"], batch].concat())?;
         }
         // Release 0.18 exits with status 0 if the remote refuses a deletion.
-        let left =
-            if group.is_empty() { String::new() } else { restic.run(&["list", "--no-lock", "snapshots"])? };
-        if let Some(id) = left
-            .lines()
-            .filter_map(|it| SnapshotId::try_from(it.to_owned()).ok())
-            .find(|it| group.contains(it))
-        {
+        let left = if group.is_empty() { BTreeSet::new() } else { restic.snapshot_files()? };
+        if let Some(id) = left.iter().find(|id| group.contains(id)) {
             return Err(BackupError::Refused(format!(
                 "the remote denies the deletion of snapshot {}: if that is intended, set --append-only yes",
                 id.as_str()
