@@ -13,6 +13,7 @@ from pathlib import Path
 LIMIT_S = 120
 UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 JSON_TYPES = {bool: "boolean", int: "number", float: "number", str: "string", list: "array", dict: "object"}
+SUBGROUPS = ["token", "queue", "client-cert", "policy", "snapshot", "schedule", "maintenance", "watcher", "remote", "notify", "silence"]
 DIRECTORIES = {"state_dir": "state", "run_dir": "run", "hooks_dir": "hooks", "storage_dir": "storage", "os_dir": "os", "export_dir": "export"}
 
 
@@ -67,11 +68,11 @@ class Hosts:
     def offers(self, program, flag, *words):
         return flag in self.run(program, *words, "--help").stdout
 
-    def gnt(self, line, code=0, node=1):
+    def gnt(self, line, code=0, node=1, stdin=""):
         """Runs a command with --json, and notes the keys and types of what it prints."""
         words = shlex.split(line)
-        length = 3 if words[1] in ["token", "queue", "client-cert", "policy", "snapshot", "schedule", "maintenance", "watcher"] else 2
-        ended = self.run("gnt", *words[:length], "--json", *words[length:], node=node)
+        length = 3 if words[1] in SUBGROUPS else 2
+        ended = self.run("gnt", *words[:length], "--json", *words[length:], node=node, stdin=stdin)
         if ended.returncode != code:
             raise RuntimeError(f"gnt {line}: exit code {ended.returncode}\n{ended.stdout}{ended.stderr}")
         value = json.loads(ended.stdout)

@@ -12,7 +12,7 @@ import scenario
 from hosts import Hosts
 
 # Sockets, logs and configuration files belong to one run.
-LEFT_OUT = ["run", "web", "*.log", "masterd.toml", "noded.toml", "*-shm", "master_socket"]
+LEFT_OUT = ["run", "web", "*.log", "masterd.toml", "noded.toml", "*-shm", "master_socket", "restic"]
 
 
 def main():

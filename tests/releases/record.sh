@@ -8,15 +8,15 @@
 #   tests/releases/record.sh COMMIT NETWORK
 #
 # NETWORK is the first three numbers of the hosts' loopback addresses. Each release has its own: 127.62.1, 127.62.2, ...
-# Run deploy/prepare.sh tests first.
 set -eu
 cd "$(dirname "$0")/../.."
 [ $# = 2 ] || {
     echo "usage: tests/releases/record.sh COMMIT NETWORK" >&2
     exit 2
 }
+tests/groups/prepare.sh tools python qemu-img restic
 release=$(tests/releases/build.sh "$1")
 # In namespaces of its own, the recording has neither this machine's name nor this user's.
-exec unshare --map-root-user --uts tests/.cache/venv/bin/python tests/releases/record.py \
+exec unshare --map-root-user --uts --mount tests/.cache/venv/bin/python tests/releases/record.py \
     --source "$release" --programs "$release/bin" --network "$2" --directory /tmp/muster-release \
     --host-name recorded --out "tests/releases/$1"

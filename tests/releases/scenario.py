@@ -7,7 +7,7 @@ import re
 import shlex
 import time
 
-from hosts import wait_for
+from hosts import UUID, wait_for
 
 OPERATIONS = """
 cluster modify --hook-warn-limit 2m --allow-command /bin/true --allow-file /etc/motd
@@ -116,12 +116,56 @@ hooks policy set instance-start-post.d redeliver=on
 cluster watcher info
 """
 
+# Releases from 0.3.0 on. `> FILE` keeps the output, and `tpm INSTANCE TEXT` puts the text at the start of a TPM's state.
+TEAMS_AND_REMOTES = """
+project add shop --quota instances=3,memory=8G --networks lan
+user add alice --groups shoppers --password-stdin
+user add robot --no-password
+user add former --no-password
+grant add --group shoppers --project shop --role operator
+grant add --user robot --role reader
+grant add --user former --role admin
+token add alice laptop --expires 30d > clients/alice.token
+token add robot metrics > clients/robot.token
+token add robot old > revoked/robot.token
+token remove robot old
+token add former ci > revoked/former.token
+user modify former --disable
+cluster client-cert sign --role operator --project shop --out clients shop
+instance add -t sharedfile --pool nas -n node2 -s 2M -o cloud --project shop -H tpm=true --no-start shop1
+instance modify --notes kept shop1
+backup remote add -n node1 --new-key vault.key --keep-last 3 vault {pool}/vault
+write shop1 first
+tpm shop1 sealed
+backup export -n node1 --remote vault shop1
+write shop1 second
+backup export -n node1 --remote vault shop1
+backup schedule add -n node1 --tags offsite --at {in_twelve_hours} --remote vault --drill-every 7d weekly
+backup remote check vault
+backup remote prune vault
+backup remote save-config vault
+backup remote backups vault
+backup status
+cluster notify add webhook tickets --url http://{network}.1:5090/token-in-the-path --secret-file secret --projects shop
+cluster notify add mail ops --server {network}.1:5091 --user muster --password-file secret --from a@example.org --to b@example.org
+cluster notify add heartbeat alive --url http://{network}.1:5090/alive --interval 1h
+cluster silence add --code ENODEN1 --for 30d --reason recorded
+cluster audit
+"""
+
 LISTS = ["node list", "node pending", "instance list", "backup list", "job list", "group list", "network list", "os list", "os diagnose"]
 LISTS += ["hooks list", "hooks history", "hooks diff", "hooks policy list", "cluster client-cert list"]
 REPORTS = ["cluster info", "cluster getmaster", "cluster list-tags", "cluster search-tags .", "node info", "instance info", "group info"]
 REPORTS += ["network info", "os info", "node list-tags node2", "instance list-tags db1", "group list-tags rack2", "network list-tags lan"]
 LISTS_WITH_POOLS = ["storage list", "instance snapshot list", "backup schedule list", "backup schedule status", "filter list"]
 REPORTS_WITH_POOLS = ["storage info nas", "os info cloud"]
+LISTS_WITH_PROJECTS = ["project list", "user list", "grant list", "token list", "backup remote list", "cluster notify list"]
+LISTS_WITH_PROJECTS += ["cluster silence list"]
+REPORTS_WITH_PROJECTS = ["project info shop", "backup remote backups vault --instance shop1"]
+
+
+def has_projects(hosts):
+    return hosts.offers("gnt", "--project", "instance", "add")
 
 
 def has_pools(hosts):
@@ -129,7 +173,7 @@ def has_pools(hosts):
 
 
 def lists(hosts):
-    return LISTS + LISTS_WITH_POOLS * has_pools(hosts)
+    return LISTS + LISTS_WITH_POOLS * has_pools(hosts) + LISTS_WITH_PROJECTS * has_projects(hosts)
 
 
 def fields(hosts, command):
@@ -160,6 +204,8 @@ def build(hosts):
             hosts.gnt(line)
     if has_pools(hosts):
         add_storage_and_automation(hosts)
+    if has_projects(hosts):
+        add_teams_and_remotes(hosts)
     fail(hosts)
     hosts.gnt("node token create")
     hosts.gnt("job archive 1 2 3 4")
@@ -178,17 +224,32 @@ def add_storage_and_automation(hosts):
     hosts.write("cloud.raw", "cloud image".ljust(4096, "\0"))
     hosts.script("hooks-source/instance-shutdown-pre.d/10-window", '[ ! -e "$GANETI_DATA_DIR/../closed" ] || { echo "not now"; exit 75; }')
     hosts.script("hooks-source/instance-start-post.d/90-note", 'echo "$GANETI_INSTANCE_NAME" >>"$GANETI_DATA_DIR/../started"')
+    play(hosts, STORAGE_AND_AUTOMATION)
+
+
+def add_teams_and_remotes(hosts):
+    hosts.write("secret", "the secret of the recorded targets\n")
+    play(hosts, TEAMS_AND_REMOTES)
+
+
+def play(hosts, lines):
     in_twelve_hours = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
-    for line in STORAGE_AND_AUTOMATION.format(pool=hosts.pool_link, in_twelve_hours=in_twelve_hours).strip().splitlines():
-        if line.startswith("write "):
-            _, instance, text = line.split()
-            volume = hosts.gnt(f"instance list -o disk.volumes {instance}")[0]["disk.volumes"][0]
-            with next(pool.glob(f"{volume}*")).open("r+") as disk:
+    for line in lines.format(pool=hosts.pool_link, network=hosts.network, in_twelve_hours=in_twelve_hours).strip().splitlines():
+        if line.startswith(("write ", "tpm ")):
+            verb, instance, text = line.split()
+            if verb == "tpm":
+                volume = re.search(UUID, hosts.run("gnt", "instance", "info", instance).stdout.split("TPM state")[1])[0]
+            else:
+                volume = hosts.gnt(f"instance list -o disk.volumes {instance}")[0]["disk.volumes"][0]
+            with next(hosts.pool_link.glob(f"{volume}*")).open("r+") as disk:
                 disk.write(text.ljust(16))
-        elif line.startswith("filter "):
+        elif line.startswith(("filter ", "cluster notify add")):
             hosts.run("gnt", *shlex.split(line)).check_returncode()
+        elif " > " in line:
+            command, file = line.split(" > ")
+            hosts.write(file, hosts.gnt(command)["secret"])
         else:
-            hosts.gnt(line)
+            hosts.gnt(line, stdin="the password of alice\n" * ("--password-stdin" in line))
 
 
 def write_site(hosts):
@@ -240,7 +301,8 @@ def listings(hosts):
     hosts.gnt("node list --live")
     last_job = max(job["id"] for job in hosts.gnt("job list -o id"))
     commands = [f"{command} -o {','.join(fields(hosts, command))}" for command in lists(hosts)]
-    commands += REPORTS + REPORTS_WITH_POOLS * has_pools(hosts) + [f"job info {job}" for job in range(1, last_job + 1)]
+    commands += REPORTS + REPORTS_WITH_POOLS * has_pools(hosts) + REPORTS_WITH_PROJECTS * has_projects(hosts)
+    commands += [f"job info {job}" for job in range(1, last_job + 1)]
     return {command: hosts.gnt(command) for command in commands}
 
 

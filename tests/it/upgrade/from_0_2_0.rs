@@ -18,6 +18,12 @@ use crate::{
 #[test]
 fn a_cluster_of_f737f81d_opens_whole_and_works() {
     let recorded = Recorded::unpack(V0_2_0, SOON_S);
+    opens_whole(&recorded);
+    storage_and_automation_work(&recorded);
+}
+
+/// Starts a recording that has pools, ends its unfinished jobs, and compares its listings.
+pub(super) fn opens_whole(recorded: &Recorded) {
     let cluster = &recorded.cluster;
     recorded.start_all();
     assert_eq!(recorded.finish_jobs(), ["Error", "Success", "Success"]);
@@ -27,11 +33,14 @@ fn a_cluster_of_f737f81d_opens_whole_and_works() {
     cluster.ok("cluster remove-tags waited");
     wait_for("the backlog is delivered", || list(cluster, "node list -o hook_backlog node3") == ["0"]);
     assert_eq!(fs::read_to_string(cluster.node_dir(3).join("state/started")).unwrap(), "db1\n");
-    compare(&recorded, |_| true, &[]);
+    compare(recorded, |_| true, &[]);
     for node in 1..=3 {
         assert!(cluster.node_dir(node).join(format!("state/master.before-{VERSION}/log.db")).exists());
     }
+}
 
+pub(super) fn storage_and_automation_work(recorded: &Recorded) {
+    let cluster = &recorded.cluster;
     waiting_jobs_continue(cluster);
     generations_are_restored_and_continued(cluster);
     generations_have_the_owners_of_their_manifests(cluster);
@@ -39,7 +48,7 @@ fn a_cluster_of_f737f81d_opens_whole_and_works() {
     cluster.ok("instance add -t sharedfile --pool nas -n node1 -s 1M -o cloud fresh1");
     assert!(disk_in_pool(cluster, "fresh1").starts_with(b"cloud image"));
     cluster.ok("storage remove vg");
-    works(&recorded);
+    works(recorded);
 }
 
 fn list(cluster: &Cluster, command: &str) -> Vec<String> {
@@ -47,10 +56,13 @@ fn list(cluster: &Cluster, command: &str) -> Vec<String> {
 }
 
 /// Reads the first disk of an instance in the pool `nas`.
-fn disk_in_pool(cluster: &Cluster, instance: &str) -> Vec<u8> {
-    let volume = cluster.instance(instance).disks.remove(0).uuid;
+pub(super) fn disk_in_pool(cluster: &Cluster, instance: &str) -> Vec<u8> {
+    volume_in_pool(cluster, &cluster.instance(instance).disks[0].uuid)
+}
+
+pub(super) fn volume_in_pool(cluster: &Cluster, volume: &str) -> Vec<u8> {
     let mut files = fs::read_dir(cluster.dir().join("pool")).unwrap().map(|entry| entry.unwrap().path());
-    fs::read(files.find(|path| path.to_str().unwrap().contains(&volume)).unwrap()).unwrap()
+    fs::read(files.find(|path| path.to_str().unwrap().contains(volume)).unwrap()).unwrap()
 }
 
 fn waiting_jobs_continue(cluster: &Cluster) {

@@ -34,6 +34,9 @@ const LIVE: &[&str] = &[
 /// The keys of `gnt-storage` that describe the file system of the machine that runs the test.
 const POOL_SPACE: [&str; 3] = ["size", "free", "used"];
 
+/// The keys of `gnt-cluster notify list` that describe the present master's attempts.
+const DELIVERY: [&str; 2] = ["error", "failures"];
+
 /// Lists to which the upgraded cluster adds rows.
 const GROWING: [&str; 2] = ["job list", "hooks history"];
 
@@ -140,6 +143,8 @@ impl Differences<'_> {
                         None => self.found.push(format!("{path}.{key} is missing")),
                         Some(_) if self.live.contains(&key.as_str()) && !path.contains("hooks") => {}
                         Some(_) if path.starts_with("storage") && POOL_SPACE.contains(&key.as_str()) => {}
+                        Some(_) if path.starts_with("cluster notify") && DELIVERY.contains(&key.as_str()) => {
+                        }
                         Some(found) => self.of(&format!("{path}.{key}"), expected, found),
                     }
                 }

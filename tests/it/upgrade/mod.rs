@@ -2,6 +2,7 @@
 
 mod crashes;
 mod from_0_2_0;
+mod from_0_3_0;
 mod incompatible;
 mod interface;
 mod listings;
@@ -17,4 +18,6 @@ const BEFORE_RAFT: &str = "5759b74";
 const FIRST_RAFT: &str = "8560023";
 /// Version 0.2.0, with store format 3.
 const V0_2_0: &str = "f737f81d";
+/// Version 0.3.0, with store format 4.
+const V0_3_0: &str = "67e0b052";
 const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, VERSION, listings::compare, recorded::Recorded};
+use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, VERSION, listings::compare, recorded::Recorded};
 use crate::{
     cluster::{Cluster, wait_for},
     guests::disk_file,
@@ -163,6 +163,11 @@ fn opens_after_expiry(release: &'static str) {
 }
 
 #[test]
+fn a_backup_of_67e0b052_is_restored() {
+    backup_is_restored(V0_3_0);
+}
+
+#[test]
 fn a_backup_of_f737f81d_is_restored() {
     backup_is_restored(V0_2_0);
 }
@@ -176,7 +181,7 @@ fn backup_is_restored(release: &'static str) {
         // The CA files that its backups need are still there.
         fs::remove_file(cluster.node_dir(1).join("state/master/cluster.db")).unwrap();
     }
-    if release == V0_2_0 {
+    if [V0_2_0, V0_3_0].contains(&release) {
         // It holds only the staged generation of a job that began after the backup.
         let exports = cluster.node_dir(2).join("export");
         fs::remove_dir_all(&exports).and_then(|()| fs::create_dir(&exports)).unwrap();

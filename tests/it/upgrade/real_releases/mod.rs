@@ -1,4 +1,4 @@
-//! Upgrades of running clusters from builds of the released commits. Only `deploy/test.sh --long` runs these tests.
+//! Upgrades of running clusters from builds of the released commits.
 
 mod from_0_2_0;
 
@@ -11,7 +11,7 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, VERSION, incompatible::is_refused_and_named};
+use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, VERSION, incompatible::is_refused_and_named};
 use crate::{
     ask,
     certificates::remote,
@@ -330,6 +330,11 @@ mod long {
         upgrade(&cluster, "node2");
         wait_for("the cluster is whole", || cluster.gnt("cluster verify").status.success());
         old_gnt(&cluster, &old, "node modify --drained yes node2").exits(0);
+    }
+
+    #[test]
+    fn the_way_back_to_67e0b052_works_as_documented() {
+        the_way_back(V0_3_0, 3);
     }
 
     #[test]
