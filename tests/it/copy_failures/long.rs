@@ -1,15 +1,14 @@
-//! The whole table, and its variants. Only `deploy/test.sh --long` runs these tests.
+//! The whole table, and its variants.
 
 use super::{
-    Failure::{self, JobKilled, MasterDies, NodeDaemonDies, SecondaryDies, SecondaryHangs, TargetFull},
-    Operation,
+    Failure, Operation,
     case::check,
     overlaps, rekey,
     site::{Variant, released_programs},
 };
 use crate::{node_programs::has_qemu_7, tools::not_run};
 
-const OF_SECONDARY: [Failure; 2] = [SecondaryDies, SecondaryHangs];
+const OF_SECONDARY: [Failure; 2] = [Failure::SecondaryDies, Failure::SecondaryHangs];
 
 fn can_run_qemu_10() -> bool {
     let can = has_qemu_7() && rustix::process::geteuid().is_root();
@@ -19,62 +18,51 @@ fn can_run_qemu_10() -> bool {
     can
 }
 
-fn row(operation: Operation) {
-    for failure in [SecondaryDies, SecondaryHangs, TargetFull, NodeDaemonDies, MasterDies, JobKilled] {
-        // A resync has no job while it copies.
-        if (operation, failure) != (Operation::Resync, JobKilled) {
-            check(Variant::Plain, operation, failure);
+/// Defines a module with a test for each failure that applies to an operation.
+macro_rules! row {
+    ($module:ident, $operation:ident, $($name:ident: $variant:ident $failure:ident),*) => {
+        mod $module {
+            use super::*;
+
+            row!(@tests $operation,
+                secondary_dies: Plain SecondaryDies,
+                secondary_hangs: Plain SecondaryHangs,
+                target_full: Plain TargetFull,
+                node_daemon_dies: Plain NodeDaemonDies,
+                master_dies: Plain MasterDies,
+                qemu_10_secondary_dies: Qemu10 SecondaryDies,
+                qemu_10_secondary_hangs: Qemu10 SecondaryHangs
+                $(, $name: $variant $failure)*
+            );
         }
-    }
-    for failure in OF_SECONDARY {
-        if can_run_qemu_10() {
-            check(Variant::Qemu10, operation, failure);
+    };
+    (@tests $operation:ident, $($name:ident: $variant:ident $failure:ident),*) => {$(
+        #[test]
+        fn $name() {
+            if Variant::$variant != Variant::Qemu10 || can_run_qemu_10() {
+                check(Variant::$variant, Operation::$operation, Failure::$failure);
+            }
         }
-        if operation != Operation::NodeMove {
-            check(Variant::Guarded, operation, failure);
-        }
-    }
+    )*};
+    ($module:ident, $operation:ident) => {
+        row!($module, $operation,
+            job_killed: Plain JobKilled,
+            guarded_secondary_dies: Guarded SecondaryDies,
+            guarded_secondary_hangs: Guarded SecondaryHangs
+        );
+    };
 }
 
-#[test]
-fn backup() {
-    row(Operation::Backup);
-}
-
-#[test]
-fn export() {
-    row(Operation::Export);
-}
-
-#[test]
-fn snapshot() {
-    row(Operation::Snapshot);
-}
-
-#[test]
-fn pool_move() {
-    row(Operation::PoolMove);
-}
-
-#[test]
-fn node_move() {
-    row(Operation::NodeMove);
-}
-
-#[test]
-fn migration() {
-    row(Operation::Migration);
-}
-
-#[test]
-fn resync() {
-    row(Operation::Resync);
-}
-
-#[test]
-fn new_secondary() {
-    row(Operation::NewSecondary);
-}
+row!(backup, Backup);
+row!(export, Export);
+row!(snapshot, Snapshot);
+row!(pool_move, PoolMove);
+row!(migration, Migration);
+row!(new_secondary, NewSecondary);
+// Its disks are not mirrored, so they have no write guard.
+row!(node_move, NodeMove, job_killed: Plain JobKilled);
+// It has no job while it copies.
+row!(resync, Resync, guarded_secondary_dies: Guarded SecondaryDies, guarded_secondary_hangs: Guarded SecondaryHangs);
 
 #[test]
 fn captures_of_a_guest_that_0_2_0_started() {
