@@ -79,6 +79,8 @@ mod restarts;
 mod retry;
 mod rules;
 mod safe_copies;
+#[path = "../seeds.rs"]
+mod seeds;
 mod setup;
 mod shared_disks;
 mod simulation;

@@ -4,18 +4,30 @@
 //! as wanted.
 
 use muster_core::calls::{BackupCall, MigrationCall, VolumeCall};
-use muster_tests::sim::{Checker, MUTATIONS, Mutation, Options, first_caught, replay, run_seed, run_seeds};
+use muster_tests::sim::{
+    Checker, MUTATIONS, Mutation, Options, Summary, first_caught, replay, run_each, run_seed, run_seeds,
+};
 
 /// Within a quarter of a minute of two processors.
 const SEEDS: u64 = 500;
 /// A mutation is seen within these.
 const SEEDS_MUTATED: u64 = 5_000;
 
+/// Runs so many seeds, and fails with the trace of the first that breaks a promise.
+fn keeps_every_promise(count: u64, options: &Options) -> Summary {
+    let summary = run_each(crate::seeds::halves(1, count).into_iter().flatten(), options, 1);
+    if let Some(failure) = summary.failures.first() {
+        let replayed = replay(failure.seed, options);
+        panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
+    }
+    summary
+}
+
 #[test]
 fn seeds_keep_every_promise() {
     let options = Options::default();
     let began = std::time::Instant::now();
-    let summary = run_seeds(1, SEEDS / 2, &options, 1);
+    let summary = keeps_every_promise(SEEDS / 2, &options);
     println!(
         "{} seeds, {} events, {} jobs, {} deaths, {} commits in {:.1} s",
         summary.seeds,
@@ -25,10 +37,6 @@ fn seeds_keep_every_promise() {
         summary.commits,
         began.elapsed().as_secs_f64()
     );
-    if let Some(failure) = summary.failures.first() {
-        let replayed = replay(failure.seed, &options);
-        panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-    }
     assert!(summary.events >= 200 * summary.seeds, "{} events", summary.events);
     assert!(summary.jobs >= 8 * summary.seeds, "{} jobs", summary.jobs);
     assert!(summary.masters >= 3 * summary.seeds / 2, "{} runs of the master", summary.masters);
@@ -342,11 +350,7 @@ mod labs {
         let mut outcomes = BTreeSet::new();
         for (offsite, seeds) in [(false, SEEDS / 8), (true, SEEDS / 25)] {
             let options = Options { offsite, ..with_storage() };
-            let summary = run_seeds(1, seeds, &options, 1);
-            if let Some(failure) = summary.failures.first() {
-                let replayed = replay(failure.seed, &options);
-                panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-            }
+            let summary = keeps_every_promise(seeds, &options);
             outcomes.extend(summary.outcomes.into_keys());
         }
         let unknown = r#"{"action": "?", "migration": "?"}"#;
@@ -379,11 +383,7 @@ mod long {
     #[test]
     fn p1_placement_keeps_every_promise() {
         let options = Options { placement: true, waits: true, events: 400, ..Options::default() };
-        let summary = run_seeds(1, SEEDS / 4, &options, 1);
-        if let Some(failure) = summary.failures.first() {
-            let replayed = replay(failure.seed, &options);
-            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-        }
+        let summary = keeps_every_promise(SEEDS / 4, &options);
         assert!(summary.outcomes["placed after a denial"] >= 5, "{:?}", summary.outcomes);
     }
 
@@ -391,11 +391,7 @@ mod long {
     #[test]
     fn w5_b2_b4_deferral_and_redelivery_keep_every_promise() {
         let options = Options { waits: true, events: 400, ..Options::default() };
-        let summary = run_seeds(1, SEEDS / 4, &options, 1);
-        if let Some(failure) = summary.failures.first() {
-            let replayed = replay(failure.seed, &options);
-            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-        }
+        let summary = keeps_every_promise(SEEDS / 4, &options);
         let counts =
             [summary.outcomes["deferred"], summary.outcomes["redelivered"], summary.masters, summary.deaths];
         println!("deferrals, redeliveries, masters and deaths in {} seeds: {counts:?}", summary.seeds);
@@ -406,11 +402,7 @@ mod long {
     #[test]
     fn one_node_that_lies_ends_no_master_and_holds_up_no_other_node() {
         let options = Options { one_lies: true, ..Options::default() };
-        let summary = run_seeds(1, SEEDS / 2, &options, 1);
-        if let Some(failure) = summary.failures.first() {
-            let replayed = replay(failure.seed, &options);
-            panic!("seed {}: {:?}\n{}", failure.seed, failure.violation, replayed.trace.join("\n"));
-        }
+        let summary = keeps_every_promise(SEEDS / 2, &options);
         let succeeded = summary.outcomes.iter().filter(|(outcome, _)| outcome.ends_with(" success"));
         let succeeded: u64 = succeeded.map(|(_, count)| count).sum();
         assert!(succeeded >= 2 * summary.seeds, "{succeeded} jobs succeeded in {} seeds", summary.seeds);

@@ -1,4 +1,4 @@
-//! Runs the soak test in `tests/soak`: for two minutes, or for an hour with `MUSTER_TEST_LONG`.
+//! Runs the soak test in `tests/soak`: twice for two minutes, or for half an hour with `MUSTER_TEST_LONG`.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use crate::python::{python, tests_dir};
 use crate::tools::not_run;
 
 /// Its first five rounds are of five different kinds.
-const FIRST_SEED: &str = "47";
+const FIXED_SEED: u64 = 47;
 
 fn can_create_hosts() -> bool {
     let bridge =
@@ -15,22 +15,31 @@ fn can_create_hosts() -> bool {
     bridge.is_ok_and(|output| output.status.success())
 }
 
+fn loses_no_data(seed: u64) {
+    if !can_create_hosts() {
+        return not_run("the soak test: this needs root, `ip`, network namespaces and bridges");
+    }
+    let seconds = if std::env::var_os("MUSTER_TEST_LONG").is_some() { "1800" } else { "120" };
+    let status = Command::new(python())
+        .arg("-B")
+        .arg(tests_dir().join("soak"))
+        .args(["--seed", &seed.to_string(), "--seconds", seconds, "--programs"])
+        .arg(devcluster_program().parent().unwrap())
+        .status()
+        .unwrap();
+    assert!(status.success(), "the soak test has failed ({status}); its output names the event log");
+}
+
 mod labs {
     use super::*;
 
     #[test]
     fn concurrent_jobs_and_faults_lose_no_data() {
-        if !can_create_hosts() {
-            return not_run("the soak test: this needs root, `ip`, network namespaces and bridges");
-        }
-        let seconds = if std::env::var_os("MUSTER_TEST_LONG").is_some() { "3600" } else { "120" };
-        let status = Command::new(python())
-            .arg("-B")
-            .arg(tests_dir().join("soak"))
-            .args(["--seed", FIRST_SEED, "--seconds", seconds, "--programs"])
-            .arg(devcluster_program().parent().unwrap())
-            .status()
-            .unwrap();
-        assert!(status.success(), "the soak test has failed ({status}); its output names the event log");
+        loses_no_data(FIXED_SEED);
+    }
+
+    #[test]
+    fn the_seed_of_the_commit_loses_no_data() {
+        loses_no_data(100 + crate::seeds::of_commit());
     }
 }

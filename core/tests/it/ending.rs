@@ -167,11 +167,12 @@ mod long {
     #[test]
     fn global_post_runs_once_whatever_is_interrupted_and_where() {
         let mut ends = 0;
-        // Every point with `--long`, else every third one, and others for each interruption.
+        // Every point with `--long`, else every third one, and others for each interruption and commit.
         let stride = if std::env::var_os("MUSTER_TEST_LONG").is_some() { 1 } else { 3 };
+        let shift = usize::try_from(crate::seeds::of_commit()).unwrap();
         for case in cases() {
             for (index, interrupt) in INTERRUPTS.into_iter().enumerate() {
-                for point in (index % stride..).step_by(stride) {
+                for point in ((index + shift) % stride..).step_by(stride) {
                     let faults = Faults { interrupt: Some((point, interrupt)), ..Faults::default() };
                     let drive = Drive::run(&case, faults);
                     if !drive.interrupted {

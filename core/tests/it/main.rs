@@ -19,6 +19,8 @@ mod problems;
 mod queue;
 mod rehearse;
 mod restart;
+#[path = "../../../tests/seeds.rs"]
+mod seeds;
 mod stored;
 mod survivors;
 mod undone;

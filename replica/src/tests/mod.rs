@@ -5,6 +5,8 @@ mod group;
 mod membership;
 mod rates;
 mod releases;
+#[path = "../../../tests/seeds.rs"]
+mod seeds;
 mod simulation;
 mod storage;
 mod store;

@@ -8,7 +8,6 @@ use std::{
     fmt::Debug,
     io,
     ops::RangeBounds,
-    sync::atomic::{AtomicU64, Ordering},
     sync::{Arc, Mutex},
     thread,
     time::Duration,
@@ -382,7 +381,7 @@ async fn run(early_ms: u64) -> Result<(Vec<u64>, usize), String> {
     Ok((all[0].clone(), answered.len()))
 }
 
-/// Runs seeds from the first on, on all processors; gives the answered writes of each, or what broke the law.
+/// Runs so many seeds on all processors; gives the answered writes of each, or what broke the law.
 fn run_seeds(seeds: u64) -> Vec<Result<usize, String>> {
     let run_one = |seed| {
         let ran = SimRuntime::with_seed(seed).block_on(run(0));
@@ -391,11 +390,8 @@ fn run_seeds(seeds: u64) -> Vec<Result<usize, String>> {
         }
         ran.map(|(_, answered)| answered).map_err(|error| format!("seed {seed}: {error}"))
     };
-    let next = AtomicU64::new(0);
-    let run_some = || -> Vec<_> {
-        let numbers = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-        numbers.take_while(|seed| *seed < seeds).map(run_one).collect()
-    };
+    let left = Mutex::new(super::seeds::halves(0, seeds).into_iter().flatten());
+    let run_some = || -> Vec<_> { std::iter::from_fn(|| left.lock().unwrap().next()).map(run_one).collect() };
     thread::scope(|scope| {
         let threads: Vec<_> = (0..thread::available_parallelism().map_or(1, usize::from))
             .map(|_| scope.spawn(run_some))

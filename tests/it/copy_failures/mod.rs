@@ -1,6 +1,6 @@
 //! Long copies that meet failures. The guest's QEMU must survive, and no acknowledged write may be lost.
 //!
-//! The table is every [`Operation`] with every [`Failure`]. `long` runs all of it, and `sample` each row and column once.
+//! The table is every [`Operation`] with every [`Failure`]. `long` runs all of it, and `sample` one failure of each operation.
 
 mod case;
 mod guest;

@@ -1,6 +1,14 @@
-//! One failure for each operation.
+//! One failure for each operation. Half are fixed, and the commit picks the others.
 
 use super::{Failure, Operation, case::check, site::Variant};
+
+/// Runs the commit's choice of failure. Operations with different offsets get different ones.
+fn with_the_commits_failure(operation: Operation, offset: usize) {
+    use Failure::{JobKilled, MasterDies, NodeDaemonDies, SecondaryDies, SecondaryHangs, TargetFull};
+    let failures = [NodeDaemonDies, SecondaryHangs, JobKilled, MasterDies, SecondaryDies, TargetFull];
+    let index = usize::try_from(crate::seeds::of_commit()).unwrap() + offset;
+    check(Variant::Plain, operation, failures[index % failures.len()]);
+}
 
 #[test]
 fn backup_secondary_dies() {
@@ -11,18 +19,18 @@ mod labs {
     use super::*;
 
     #[test]
-    fn export_node_daemon_dies() {
-        check(Variant::Plain, Operation::Export, Failure::NodeDaemonDies);
+    fn export_meets_the_commits_failure() {
+        with_the_commits_failure(Operation::Export, 0);
     }
 
     #[test]
-    fn snapshot_secondary_hangs() {
-        check(Variant::Plain, Operation::Snapshot, Failure::SecondaryHangs);
+    fn snapshot_meets_the_commits_failure() {
+        with_the_commits_failure(Operation::Snapshot, 1);
     }
 
     #[test]
-    fn pool_move_job_killed() {
-        check(Variant::Plain, Operation::PoolMove, Failure::JobKilled);
+    fn pool_move_meets_the_commits_failure() {
+        with_the_commits_failure(Operation::PoolMove, 2);
     }
 
     #[test]
@@ -31,8 +39,8 @@ mod labs {
     }
 
     #[test]
-    fn migration_master_dies() {
-        check(Variant::Plain, Operation::Migration, Failure::MasterDies);
+    fn migration_meets_the_commits_failure() {
+        with_the_commits_failure(Operation::Migration, 3);
     }
 
     #[test]

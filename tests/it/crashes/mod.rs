@@ -6,8 +6,8 @@
 //!
 //! These are samples: a kill with its load takes two processors for a second. With `--long` each run has forty times as many.
 //!
-//! A test has fixed seeds; `MUSTER_SEED=N` gives it one other, and a failure prints the one to run again. The threads' order is
-//! the machine's, so a seed repeats the load and the moments but not the run to the last instruction.
+//! Some tests have a fixed seed, and the commit picks that of the others. The threads' order is the machine's, so a seed repeats
+//! the load and the moments but not the run to the last instruction.
 
 mod checks;
 mod clients;
@@ -19,12 +19,14 @@ mod witness;
 
 use run::{Kills, crash_run};
 
+use crate::seeds::of_commit;
+
 mod labs {
     use super::*;
 
     #[test]
     fn nothing_is_lost_when_masters_and_node_daemons_die_and_pause() {
-        crash_run(16, Kills { master: true, pauses: true, ..Kills::nodes(12) });
+        crash_run(16 + of_commit(), Kills { master: true, pauses: true, ..Kills::nodes(12) });
     }
 }
 
@@ -43,11 +45,11 @@ mod long {
 
     #[test]
     fn nothing_is_lost_when_the_master_dies_at_random_moments() {
-        crash_run(11, Kills::master(18));
+        crash_run(11 + of_commit(), Kills::master(18));
     }
 
     #[test]
     fn nothing_is_lost_when_one_master_follows_another() {
-        crash_run(17, Kills::candidates(6));
+        crash_run(17 + of_commit(), Kills::candidates(6));
     }
 }

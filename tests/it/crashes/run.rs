@@ -59,21 +59,6 @@ const CLEANUP_LIMIT: Duration = Duration::from_secs(75);
 /// With full counts there are this many times more kills.
 const LONG: u32 = 40;
 
-/// Says how to run a failed seed again, also when a check panics.
-struct SeedGuard(u64);
-
-impl Drop for SeedGuard {
-    #[expect(clippy::print_stderr, reason = "what a failed test shows")]
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!(
-                "seed {0}; to run it again: MUSTER_SEED={0} cargo nextest run -p muster-tests crashes",
-                self.0
-            );
-        }
-    }
-}
-
 /// Ends the load also when the killer panics: the clients are joined before the panic goes on.
 struct StopGuard<'a>(&'a AtomicBool);
 
@@ -86,12 +71,9 @@ impl Drop for StopGuard<'_> {
 /// Load and kills, then the checks.
 #[expect(clippy::print_stderr, reason = "the numbers of the run")]
 pub(super) fn crash_run(seed: u64, mut plan: Kills) {
-    let seed =
-        std::env::var("MUSTER_SEED").ok().map_or(seed, |text| text.parse().expect("MUSTER_SEED is a number"));
     if std::env::var_os("MUSTER_TEST_LONG").is_some() {
         plan.count *= LONG;
     }
-    let guard = SeedGuard(seed);
     let cluster = Cluster::with(&["--nodes", &NODES.to_string(), "--masters", &plan.candidates.to_string()]);
     witness::install(&cluster, NODES, seed);
     let (before, made) = (configuration(&cluster), cluster.jobs());
@@ -126,7 +108,6 @@ pub(super) fn crash_run(seed: u64, mut plan: Kills) {
     findings.extend(scripts_left(&cluster));
     findings.extend(locks_left(&cluster));
     assert!(findings.is_empty(), "{} findings:\n{}", findings.len(), findings.join("\n\n"));
-    drop(guard);
 }
 
 fn configuration(cluster: &Cluster) -> model::Config {

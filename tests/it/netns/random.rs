@@ -129,9 +129,7 @@ mod labs {
         let Some(hosts) = Hosts::up(HOSTS) else {
             return not_run("random cuts: this needs root, `ip`, network namespaces and bridges");
         };
-        let seed =
-            std::env::var("MUSTER_SEED").map_or(1, |text| text.parse().expect("MUSTER_SEED is a number"));
-        eprintln!("seed {seed}; for another one set MUSTER_SEED");
+        let seed = 1 + crate::seeds::of_commit();
         let is_over = AtomicBool::new(false);
         let clients: Vec<Client> = thread::scope(|scope| {
             let clients: Vec<_> = (1..=HOSTS)

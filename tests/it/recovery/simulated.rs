@@ -3,7 +3,8 @@
 use muster_sim::recovery::{SCHEDULES, WEAKENINGS, run};
 
 fn check(schedule: usize, seeds: u64) -> Option<String> {
-    (1..=seeds)
+    let mut seeds = crate::seeds::halves(1, seeds).into_iter().flatten();
+    seeds
         .find_map(|seed| run(schedule, seed, None).err())
         .map(|failure| format!("schedule {schedule}: {}", failure.text))
 }

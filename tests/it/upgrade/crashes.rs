@@ -10,7 +10,7 @@ use std::{
 
 use rusqlite::Connection;
 
-use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, VERSION, recorded::unpack};
+use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, VERSION, recorded::unpack};
 use crate::{
     cluster::{devcluster_program, run, wait_for},
     python::tests_dir,
@@ -37,7 +37,8 @@ fn survives_kills(release: &str, daemon: &'static str, content: fn(&Path) -> Con
     let beyond = (4..).map(|power| 1 << power).find(|point| !is_killed(*point)).unwrap();
     let step = if std::env::var_os("MUSTER_TEST_LONG").is_some() { 1 } else { beyond / POINTS_DAILY };
     let mut kills = 0;
-    for point in (1..beyond).step_by(step).take_while(|point| is_killed(*point)) {
+    let first = 1 + usize::try_from(crate::seeds::of_commit()).unwrap() % step;
+    for point in (first..beyond).step_by(step).take_while(|point| is_killed(*point)) {
         kills += 1;
         assert!(!host.start(None));
         assert!(content(&host.state(daemon)) == migrated, "the state differs after a kill at point {point}");
@@ -147,6 +148,11 @@ impl Host {
 
 mod labs {
     use super::*;
+
+    #[test]
+    fn the_store_of_67e0b052_survives_kills_during_its_migration() {
+        survives_kills(V0_3_0, "master", store);
+    }
 
     #[test]
     fn the_store_of_f737f81d_survives_kills_during_its_migration() {

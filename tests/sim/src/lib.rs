@@ -51,4 +51,4 @@ mod world;
 pub use check::{Checker, Violation};
 pub use mutation::{MUTATIONS, Mutation};
 pub use random::Random;
-pub use run::{Options, Report, Summary, first_caught, replay, run_seed, run_seeds};
+pub use run::{Options, Report, Summary, first_caught, replay, run_each, run_seed, run_seeds};

@@ -5,10 +5,7 @@
 use std::{
     collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{
-        Mutex,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::Mutex,
     thread,
 };
 
@@ -137,16 +134,18 @@ pub fn first_caught(mutation: Mutation, checker: Checker, from: u64, count: u64)
     (from..from + count).map(|seed| run_seed(seed, &options)).find(seen)
 }
 
-/// Runs seeds on all processors, until `failures_max` of them have failed.
+/// Runs consecutive seeds as [`run_each`] does.
 pub fn run_seeds(from: u64, count: u64, options: &Options, failures_max: usize) -> Summary {
-    let next = AtomicU64::new(from);
+    run_each(from..from + count, options, failures_max)
+}
+
+/// Runs seeds on all processors, until `failures_max` of them have failed.
+pub fn run_each(seeds: impl Iterator<Item = u64> + Send, options: &Options, failures_max: usize) -> Summary {
+    let left = Mutex::new(seeds);
     let summary = Mutex::new(Summary::default());
     let work = || {
         loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= from + count {
-                return;
-            }
+            let Some(seed) = left.lock().expect("no holder panics").next() else { return };
             let report = run_seed(seed, options);
             let mut summary = summary.lock().expect("no holder panics");
             summary.seeds += 1;
@@ -160,9 +159,9 @@ pub fn run_seeds(from: u64, count: u64, options: &Options, failures_max: usize) 
             }
             if report.violation.is_some() {
                 summary.failures.push(report);
-                if summary.failures.len() >= failures_max {
-                    next.store(from + count, Ordering::Relaxed);
-                }
+            }
+            if summary.failures.len() >= failures_max.max(1) {
+                return;
             }
         }
     };

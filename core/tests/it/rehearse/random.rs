@@ -166,7 +166,7 @@ mod labs {
     #[test]
     fn no_difference_is_missed_and_none_is_made_up() {
         let mut counts = Counts::default();
-        for seed in 0..SEEDS {
+        for seed in crate::seeds::halves(0, SEEDS).into_iter().flatten() {
             let mut random = Random(seed);
             let ground = random.ground();
             let programs = (0..2 + random.below(4)).map(|_| random.program(2)).collect();
