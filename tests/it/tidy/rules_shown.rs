@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 
 use super::files::{nothing_found, read, sources};
 
-const HOOK_RULES: &str = "docs/hooks/rules.md";
+pub(super) const HOOK_RULES: &str = "docs/hooks/rules.md";
 const MASTERSHIP_RULES: &str = "docs/mastership.md";
 
 fn is_rule(word: &str) -> bool {
-    let number = word.strip_prefix(['A', 'D', 'X', 'R', 'E', 'T', 'M', 'K']).unwrap_or_default();
+    let number =
+        word.strip_prefix(['A', 'B', 'D', 'E', 'K', 'M', 'P', 'R', 'T', 'W', 'X']).unwrap_or_default();
     (1..=2).contains(&number.len()) && number.chars().all(|c| c.is_ascii_digit())
 }
 
 /// Returns the rules that a page defines: their numbers are in bold.
-fn defined_in(page: &str) -> BTreeSet<String> {
+pub(super) fn defined_in(page: &str) -> BTreeSet<String> {
     read(page).split("**").filter(|word| is_rule(word)).map(str::to_owned).collect()
 }
 
