@@ -8,7 +8,7 @@
 set -eu
 umask 022
 here=$(cd "$(dirname "$0")" && pwd)
-cache=$(dirname "$here")/.cache/debootstrap
+cache=$(realpath -m "$here/../.cache/debootstrap")
 release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 stamp=$(echo "$release $cache" | cat - "$here/debootstrap.sh" | sha256sum | cut -d' ' -f1)
 

@@ -5,7 +5,7 @@
 #   ganeti_lab.sh DIR COMMAND [ARGUMENT...]  also runs the command in an overlay of that system, mounted on DIR
 #
 # The lab has its own mounts, processes, host name and network, and no device leads out of that network. It sees the
-# repository and CARGO_TARGET_DIR read-only. ganeti_setup.sh describes the cluster. GANETI_RELEASE selects
+# repository, its fixtures and CARGO_TARGET_DIR read-only. ganeti_setup.sh describes the cluster. GANETI_RELEASE selects
 # another Debian release than this machine's: bookworm has Ganeti 3.0, and trixie 3.1.
 set -eu
 umask 022
@@ -13,6 +13,7 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 release=${GANETI_RELEASE:-$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)}
 base=$top/tests/.cache/ganeti-$release
 samples=$top/tests/.cache/ganeti-samples
+stamp=$(sed -n '/^build() {/,/^}/p' "$0" | sha256sum)
 
 build() {
     echo "Building a system with Ganeti (600 MB) ..."
@@ -21,6 +22,8 @@ build() {
         --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
         --include=ganeti,qemu-system-x86,qemu-utils,openssh-server,socat,iproute2,procps \
         --include=linux-image-cloud-amd64,initramfs-tools,busybox,udev,zstd "$release" "$base.new"
+    echo "$stamp" >"$base.new/stamp"
+    rm -rf --one-file-system "$base"
     mv "$base.new" "$base"
 }
 
@@ -45,7 +48,7 @@ if [ "${1-}" != --inside ]; then
     mkdir -p "$top/tests/.cache"
     exec 9>"$samples.lock"
     flock 9
-    [ -d "$base" ] || build
+    [ "$(cat "$base/stamp" 2>/dev/null)" = "$stamp" ] || build
     [ -d "$samples" ] || fetch_samples
     exec 9>&-
     [ $# -gt 0 ] || exit 0
@@ -73,7 +76,7 @@ for device in null zero random urandom tty net/tun; do cp -a "/dev/$device" "roo
 mount -t devpts -o newinstance,ptmxmode=666 devpts root/dev/pts
 ln -s pts/ptmx root/dev/ptmx
 ln -s /proc/self/fd root/dev/fd
-for shared in "$top" ${CARGO_TARGET_DIR:+"$CARGO_TARGET_DIR"}; do
+for shared in "$top" "$(realpath "$top/tests/.cache")" ${CARGO_TARGET_DIR:+"$CARGO_TARGET_DIR"}; do
     mkdir -p "root$shared"
     mount --bind -o ro "$shared" "root$shared"
 done

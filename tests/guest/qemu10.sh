@@ -7,7 +7,8 @@ mkdir -p "$(dirname "$cache")"
 exec 9>"$cache.lock"
 flock 9
 
-if [ ! -d "$cache" ]; then
+stamp=$(sha256sum <"$0")
+if [ "$(cat "$cache/stamp" 2>/dev/null)" != "$stamp" ]; then
     work=$cache.new
     rm -rf "$work"
     mkdir -p "$work/apt/lists/partial" "$work/apt/archives/partial" "$work/apt/empty" "$work/bin"
@@ -38,6 +39,8 @@ END
         chmod 755 "$work/bin/$program"
     done
     "$work/bin/qemu-system-x86_64" --version >&2
+    echo "$stamp" >"$work/stamp"
+    rm -rf "$cache"
     mv "$work" "$cache"
 fi
 echo "$cache"

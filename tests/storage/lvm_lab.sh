@@ -12,6 +12,7 @@ umask 022
 top=$(cd "$(dirname "$0")/../.." && pwd)
 kernel=$top/tests/.cache/lab
 cache=$top/tests/.cache/lvm
+stamp=$(cat "$0" /etc/os-release | sha256sum)
 
 unpack() (
     rm -rf "$cache" "$cache.new"
@@ -28,13 +29,14 @@ unpack() (
         [ ! -d "$dir" ] || cp -a "$dir" usr/
         rm -rf "./${dir:?}"
     done
+    echo "$stamp" >stamp
     mv "$cache.new" "$cache"
 )
 
 "$top/tests/guest/lab.sh"
 exec 9>"$cache.lock"
 flock 9
-[ -e "$cache/usr/sbin/drbdmeta" ] || unpack
+[ "$(cat "$cache/stamp" 2>/dev/null)" = "$stamp" ] || unpack
 exec 9>&-
 [ $# -gt 0 ] || exit 0
 
