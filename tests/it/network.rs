@@ -256,10 +256,20 @@ mod long {
 
     const ADD: &str = "instance add -t diskless -n node1 -m 96M -o tiny";
 
+    /// Tells whether the test can go on here. If a probe of this kernel fails, the test has run under Debian's instead.
+    fn kernel_passes(probe: &str) -> bool {
+        if !may_make_networks() {
+            not_run("vhost-net and VLANs: these need root, `ip`, network namespaces and /dev/net/tun");
+            return false;
+        }
+        let probed = Command::new("unshare").args(["--net", "sh", "-c", probe]).output().unwrap();
+        probed.status.success() || crate::storage_lab::enter("kernel").is_some()
+    }
+
     #[test]
     fn a_guest_boots_with_vhost_net() {
-        if !may_make_networks() || !Path::new("/dev/vhost-net").exists() {
-            return not_run("vhost-net: this needs root, network namespaces and /dev/vhost-net");
+        if !kernel_passes("test -e /dev/vhost-net") {
+            return;
         }
         let cluster = isolated_cluster(1, BRIDGE);
         cluster.ok(&format!("{ADD} --net 0:link=br0 -H vhost_net=true web1"));
@@ -268,13 +278,11 @@ mod long {
 
     #[test]
     fn guests_in_one_vlan_reach_each_other() {
-        if !may_make_networks() {
-            return not_run("VLANs: this needs root, `ip`, network namespaces and /dev/net/tun");
+        if !kernel_passes("ip link add br0 type bridge vlan_filtering 1") {
+            return;
         }
         let cluster = isolated_cluster(1, BRIDGE);
-        if on_node(&cluster, "ip link set br0 type bridge vlan_filtering 1 && echo on || true").is_empty() {
-            return not_run("VLANs: this needs a kernel with CONFIG_BRIDGE_VLAN_FILTERING");
-        }
+        on_node(&cluster, "ip link set br0 type bridge vlan_filtering 1");
         for (name, vlan) in [("web1", "100"), ("web2", "100:20")] {
             cluster.ok(&format!("{ADD} --net 0:link=br0,vlan={vlan} {name}"));
             booted(&cluster, 1, name, 1);

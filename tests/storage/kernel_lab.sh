@@ -1,0 +1,58 @@
+#!/bin/sh
+# Runs a command under Debian's own kernel, for a machine whose kernel lacks vhost-net or VLAN filtering. QEMU emulates the
+# host, which sees this machine's files. Its writes stay in its memory, and it has no network but loopback.
+#
+#   kernel_lab.sh                            unpacks the kernel into tests/.cache/kernel; nothing is installed
+#   kernel_lab.sh DIR COMMAND [ARGUMENT...]  also runs the command, and succeeds if that does
+#
+# The output is also in DIR/console. No argument may contain a space or a quote.
+set -eu
+umask 022
+top=$(cd "$(dirname "$0")/../.." && pwd)
+cache=$top/tests/.cache/kernel
+
+"$top/tests/unpack.sh" kernel busybox-static "$(apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: //p' | head -n 1)"
+[ $# -gt 0 ] || exit 0
+
+dir=$(realpath "$1")
+shift
+stage=$dir/initrd
+mkdir -p "$stage/bin" "$stage/lib/modules" "$stage/host" "$stage/memory" "$stage/root"
+cp "$(find "$cache" -path '*/bin/busybox')" "$stage/bin/"
+modules=$(find "$cache" -path '*/lib/modules/*' -prune)
+mkdir "$stage/lib/modules/${modules##*/}"
+(cd "$modules" && cp -R --parents kernel/drivers/virtio kernel/drivers/vhost kernel/drivers/net/t[au][pn].ko* kernel/fs/9p \
+    kernel/fs/netfs kernel/fs/overlayfs kernel/net/9p kernel/net/802 kernel/net/llc kernel/net/bridge/bridge.ko* \
+    "$stage/lib/modules/${modules##*/}")
+[ ! -d "$modules/kernel/fs/fscache" ] || cp -R "$modules/kernel/fs/fscache" "$stage/lib/modules/${modules##*/}"
+
+cat >"$stage/init" <<END
+#!/bin/busybox sh
+set -e
+/bin/busybox --install -s /bin
+depmod
+modprobe -a virtio_pci 9pnet_virtio 9p overlay tun bridge vhost_net
+mount -t 9p -o ro,trans=virtio,cache=loose,msize=512000 host /host
+mount -t tmpfs none /memory
+mkdir /memory/upper /memory/work
+mount -t overlay -o lowerdir=/host,upperdir=/memory/upper,workdir=/memory/work none /root
+cp /second /root/
+exec switch_root /root /bin/sh /second
+END
+cat >"$stage/second" <<END
+export PATH=/usr/sbin:/usr/bin MUSTER_LAB=/tmp
+mount -t proc none /proc; mount -t sysfs none /sys; mount -t devtmpfs none /dev; mount -t tmpfs none /run
+mkdir /dev/pts /dev/shm; mount -t devpts none /dev/pts; ln -s /proc/self/fd /dev/fd
+ip link set lo up
+(cd $PWD && exec $*) </dev/null && echo "THE COMMAND HAS SUCCEEDED"
+echo o >/proc/sysrq-trigger
+sleep 60
+END
+chmod +x "$stage/init"
+(cd "$stage" && find . | bin/busybox cpio -o -H newc 2>/dev/null) >"$dir/initrd.cpio"
+
+timeout 1200 qemu-system-x86_64 -nodefaults -display none -no-reboot -accel tcg -cpu max -smp 2 -m 3G \
+    -kernel "$cache"/boot/vmlinuz-* -initrd "$dir/initrd.cpio" -append 'console=ttyS0 quiet panic=-1 mitigations=off' \
+    -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap -serial "file:$dir/console"
+cat "$dir/console"
+grep -q '^THE COMMAND HAS SUCCEEDED' "$dir/console"
