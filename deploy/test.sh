@@ -1,162 +1,133 @@
-#!/bin/sh
-# Installs what the tests need and runs them. docs/development.md describes the tiers.
+#!/bin/bash
+# Runs groups of tests, after installing what they need. tests/groups/table.txt defines the groups.
 #
-#   deploy/test.sh          the lints, and every feature at least once
-#   deploy/test.sh --labs   the slow variations, in modules named `labs`, and a full Debian guest
-#   deploy/test.sh --kvm    the modules named `kvm`, on two emulated Debian 13 hosts with KVM; needs root
-#   deploy/test.sh --long   all three, with full counts where a test repeats something, and the modules named `long`
-set -eu
+#   deploy/test.sh                 the group quick
+#   deploy/test.sh GROUP...        these groups
+#   deploy/test.sh --list          shows the groups and their last results
+#   deploy/test.sh --due MINUTES   the groups that have waited longest, as far as they fit into that time
+#   deploy/test.sh --long          every group that has not passed on this commit, with full counts
+#   deploy/test.sh --labs          the modules named `labs`
+#   deploy/test.sh --kvm           the groups on emulated hosts with KVM
+#
+#   --only REGEX    only the tests whose names match; without a group, those of all groups
+#   --full-counts   all seeds, kills and rounds
+set -euo pipefail
 cd "$(dirname "$0")/.."
+table=tests/groups/table.txt
+# A group that hangs is stopped this long after the end of --due.
+grace_s=900
 
-case "${1-}" in
-'' | --labs | --kvm) ;;
---long) export MUSTER_TEST_LONG=1 NEXTEST_PROFILE=long ;;
-*)
-    echo "usage: deploy/test.sh [--labs|--kvm|--long]" >&2
+usage() {
+    echo "deploy/test.sh: $1" >&2
+    sed -n 's/^#   /  /p' deploy/test.sh >&2
     exit 2
-    ;;
-esac
+}
 
-# Tests that need what this machine does not have say so there (tests/it/tools.rs).
-if [ -z "${MUSTER_NOT_RUN-}" ]; then
-    MUSTER_NOT_RUN=$(mktemp)
-    export MUSTER_NOT_RUN
-    own_list=$MUSTER_NOT_RUN
+mapfile -t all < <(awk '$1 == "group" { print $2 }' $table)
+groups=() mode='' only='' deadline=''
+while [ $# -gt 0 ]; do
+    case $1 in
+    --list) mode=list ;;
+    --due)
+        [[ ${2-} =~ ^(0|[1-9][0-9]{0,5})$ ]] || usage "--due needs a number of minutes, not \"${2-}\""
+        mode=due deadline=$(($(date +%s) + $2 * 60))
+        shift
+        ;;
+    --long) mode=due && export MUSTER_TEST_LONG=1 ;;
+    --labs) only='::labs::|quickstart-image' ;;
+    --kvm) for group in "${all[@]}"; do [[ $group != kvm* ]] || groups+=("$group"); done ;;
+    --only)
+        [ -n "${2-}" ] || usage "--only needs a part of a test's name"
+        only=$2
+        shift
+        ;;
+    --full-counts) export MUSTER_TEST_LONG=1 ;;
+    -h | --help) sed -n 's/^#   /  /p' deploy/test.sh && exit ;;
+    *)
+        printf '%s\n' "${all[@]}" | grep -Fx -- "$1" >/dev/null || usage "there is no group or option \"$1\"; see --list"
+        groups+=("$1")
+        ;;
+    esac
+    shift
+done
+if [ -n "$mode" ] && [ -n "${groups[*]}$only" ]; then usage "--list, --due and --long choose the tests themselves"; fi
+[ -z "${MUSTER_TEST_LONG-}" ] || export NEXTEST_PROFILE=long
+
+# shellcheck source=tests/groups/results.sh
+. tests/groups/results.sh
+[[ ${MUSTER_SEED:-0} =~ ^(0|[1-9][0-9]{0,8})$ ]] || usage "MUSTER_SEED needs a number of up to nine digits, not \"$MUSTER_SEED\""
+export MUSTER_SEED=${MUSTER_SEED:-$commit_number}
+if [ "$mode" = list ]; then
+    describe_groups
+    echo
+    show_results "${all[@]}"
+    exit
 fi
-trap 'rm -f "${own_list-}"; [ -z "${has_hosts-}" ] || tests/guest/kvm_lab.sh down' EXIT
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 
-not_run() {
-    if [ "$MUSTER_NOT_RUN" = fail ]; then
-        echo "not run: $1" >&2
-        exit 1
-    fi
-    echo "$1" >>"$MUSTER_NOT_RUN"
-}
-
-began=$(date +%s)
-step() {
-    echo "=== $1 ($(($(date +%s) - began)) s)"
-}
-
-step "test dependencies"
-case "${1-}" in
-'') deploy/prepare.sh tests ;;
---kvm) deploy/prepare.sh kvm ;;
-*) deploy/prepare.sh labs ;;
-esac
-
-# These belong to the first tier.
-if [ -z "${1-}" ] || [ "$1" = --long ]; then
-    step "format"
-    cargo fmt --all --check
-
-    step "lints of scripts"
-    tests/lint.sh
-fi
-
-# One build for all that follows: the programs that the black-box suite runs, and the tests, with the same features.
-step "build"
+# One build for all groups: the programs that the black-box tests run, and the tests, with the same features.
+deploy/prepare.sh
+# shellcheck source=deploy/build-env.sh
 . deploy/build-env.sh
 cargo build --workspace --all-targets
+tests/groups/list.sh >"$work/tests"
+# tests/it/tidy/groups.rs checks this file.
+export MUSTER_TEST_PLAN=$work/plan
+awk -v seed="$MUSTER_SEED" -f tests/groups/plan.awk $table "$work/tests" >"$MUSTER_TEST_PLAN"
 
-# Nothing is compiled again: Cargo replays the warnings of rustc and clippy.
-step "lints"
-[ -n "${RUSTC_WORKSPACE_WRAPPER-}" ] || not_run "the lints: clippy is not installed (rustup component add clippy)"
-if cargo build --quiet --workspace --all-targets 2>&1 | grep .; then
-    exit 1
+kinds="test|run|inside${MUSTER_TEST_LONG:+|full}"
+if [ "$mode" = due ]; then
+    mapfile -t groups < <(due_groups)
+elif [ -z "${groups[*]}" ] && [ -z "$only" ]; then
+    groups=(quick)
 fi
+# Among all groups, a picked test would run twice.
+if [ -z "${groups[*]}" ] && [ -n "$only" ]; then groups=("${all[@]}"); else kinds+='|one'; fi
 
-# These tests run the programs of earlier releases, which take minutes to build.
-if [ -n "${MUSTER_TEST_LONG-}" ]; then
-    step "earlier releases"
-    for release in tests/releases/*/listings.json; do
-        tests/releases/build.sh "$(basename "$(dirname "$release")")"
-    done
-    step "a release build, for the cluster of 1,000 nodes, the benchmark and the simulator"
-    cargo build --quiet --release --workspace
-    release_dir=${CARGO_TARGET_DIR:-target}/release
-fi
-
-step "tiers"
-tests/tiers.sh check
-failed=
-run_tests() {
-    if cargo nextest --version >/dev/null 2>&1; then
-        cargo nextest run --workspace -- "$@" || failed=1
-        echo "The slowest tests, in seconds:"
-        sed -n 's/.*<testcase name="\([^"]*\)" classname="\([^"]*\)".* time="\([^"]*\)".*/\3 \2 \1/p' \
-            "${CARGO_TARGET_DIR:-target}/nextest/${NEXTEST_PROFILE:-default}/junit.xml" | sort -rn | head -n 20
-        # Each name with the start of its panic message, since a truncated log may lack the failed attempt.
-        flaky=$(awk -F'"' '
-            /<testcase / { name = $2 }
-            /<flakyFailure/ { print "- " name; left = 12; sub(/^[^>]*>/, "") }
-            /^stack backtrace:/ { left = 0 }
-            left-- > 0 { if (sub(/<\/flakyFailure>/, "")) left = 0; print "    " substr($0, 1, 200) }
-        ' "${CARGO_TARGET_DIR:-target}/nextest/${NEXTEST_PROFILE:-default}/junit.xml")
-        if [ -n "$flaky" ]; then
-            echo "These tests failed, and passed when retried:"
-            echo "$flaky"
-        fi
-    else
-        # As with nextest (.config/nextest.toml): most tests wait rather than compute, and one that fails does not hide others.
-        RUST_TEST_THREADS="${RUST_TEST_THREADS:-6}" cargo test --workspace --no-fail-fast -- "$@" || failed=1
-    fi
+# Tells whether work that takes these minutes by the table would end by the deadline.
+fits() {
+    [ -z "$deadline" ] || [ $(($(date +%s) + $(seconds_here "$1"))) -le "$deadline" ]
 }
 
-step "unit tests, laws, black-box suite"
-case "${1-}" in
-'') run_tests $(tests/tiers.sh first) ;;
---labs) run_tests $(tests/tiers.sh labs) ;;
---long) run_tests --skip $(tests/tiers.sh kvm) ;;
-esac
-# Alone, because other tests would starve the emulated hosts.
-if [ "${1-}" = --kvm ] || [ "${1-}" = --long ]; then
-    step "hosts with KVM"
-    if [ "$(id -u)" = 0 ]; then
-        has_hosts=1
-        tests/guest/kvm_lab.sh build
-        tests/guest/kvm_lab.sh down
-        tests/guest/kvm_lab.sh up
-        run_tests $(tests/tiers.sh kvm)
-        tests/guest/kvm_lab.sh down
-    else
-        not_run "hosts with KVM: these need root"
+status=0 ran=()
+[ -z "$deadline" ] || export MUSTER_TEST_STOP=$((deadline + grace_s))
+for group in "${groups[@]}"; do
+    rows=$work/$group.rows
+    ONLY=$only awk -F'\t' -v group="$group" -v kinds="^($kinds)\$" \
+        '$1 == group && $2 ~ kinds && ($2 == "inside" || $4 ~ ENVIRON["ONLY"])' "$MUSTER_TEST_PLAN" >"$rows"
+    grep -qv $'\tinside\t' "$rows" || continue
+    mapfile -t needs < <(cut -f3 "$rows" | xargs -rn1 | awk '!seen[$0]++')
+    preparation=$(tests/groups/prepare.sh --minutes "${needs[@]}")
+    if ! fits $((preparation + $(minutes_of "$group"))); then
+        # Otherwise a group that takes long to prepare would never get its turn.
+        if [ "$group" != "${groups[0]}" ] || [ "$preparation" = 0 ] || ! fits "$preparation"; then continue; fi
+        echo "=== preparing $group"
+        timeout --foreground $((MUSTER_TEST_STOP - $(date +%s))) tests/groups/prepare.sh "${needs[@]}" || status=1
+        fits "$(minutes_of "$group")" || continue
     fi
+
+    echo "=== $group, with seed $MUSTER_SEED"
+    touch "$rows.not-run" "$rows.replay"
+    began=$(date +%s) result=passed
+    tests/groups/run.sh "$group" "$rows" || result=failed status=1
+    if [ $result = passed ] && [ -s "$rows.not-run" ]; then result=incomplete; fi
+    [ -n "$only" ] || record "$group" $result "$began"
+    ran+=("$group")
+done
+
+if [ -n "$only" ] && [ -z "${ran[*]}" ]; then usage "no test matches \"$only\""; fi
+echo
+if [ "$mode" = due ]; then
+    show_results "${all[@]}"
+elif [ -z "$only" ]; then
+    show_results "${ran[@]}"
+    show_left_out "${ran[@]}"
 fi
-if [ "${1-}" = --labs ] || [ "${1-}" = --long ]; then
-    step "quickstart with a cloud image"
-    if [ "$(id -u)" = 0 ]; then
-        tests/quickstart-image.sh || failed=1
-    else
-        not_run "the quickstart with a cloud image: this needs root"
-    fi
+if [ -n "${ran[*]}" ]; then
+    sort -u "$work"/*.not-run | sed -e 's/^/- /' -e '1i\\nThis machine could not run:'
+    cat "$work"/*.replay | sed '1i\\nTo replay the failures:'
 fi
-[ -z "$failed" ]
-if [ -n "${MUSTER_TEST_LONG-}" ]; then
-    step "dependencies"
-    if ! cargo deny --version >/dev/null 2>&1; then
-        not_run "the check of dependencies: there is no cargo-deny (cargo install --locked cargo-deny)"
-    else
-        cargo deny check --hide-inclusion-graph bans licenses sources
-        if cargo deny fetch db; then
-            cargo deny check advisories
-        else
-            not_run "the search for known vulnerabilities: their database can't be reached"
-        fi
-    fi
-    step "benchmark of disk copies"
-    python3 -B tests/bench --programs "$release_dir"
-    step "simulator, a hundred thousand seeds"
-    "$release_dir/sim" --seeds 100000
-    "$release_dir/sim" --seeds 6000 --waits
-    "$release_dir/sim" --seeds 6000 --waits --placement
-    "$release_dir/sim" --seeds 1000 --storage --events 600 --faults 80 --deaths 10
-    "$release_dir/sim" --seeds 1000 --storage --offsite --events 600 --faults 80 --deaths 10
-    "$release_dir/sim" --seeds 10000 --recovery
-fi
-if [ -s "$MUSTER_NOT_RUN" ]; then
-    echo "This machine could not run:"
-    sort -u "$MUSTER_NOT_RUN" | sed 's/^/- /'
-fi
-step "done"
+exit $status

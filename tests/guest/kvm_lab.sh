@@ -8,6 +8,7 @@
 #   kvm_lab.sh cut N            cuts nodeN's power. Its page cache is lost, but not what its disk has accepted
 #   kvm_lab.sh boot N [CPUS]    powers nodeN on, and waits for systemd
 #   kvm_lab.sh down             cuts both, and deletes their disks
+#   kvm_lab.sh around COMMAND   runs a command on this machine while two fresh hosts are up
 #
 # nodeN has 192.0.2.1N on the bridge br0, whose port eth0 is cabled to the other host, and an empty /dev/vdb. eth1 only
 # carries SSH from this machine's loopback address. Both CPUs have the same model name, but only node1's has SHA.
@@ -205,8 +206,19 @@ on:[12]) shift && on "$@" ;;
 cut:[12]) cut_power "$2" ;;
 boot:[12]) power_on "$2" "${3:-1}" && wait_for_boot "$2" ;;
 down:) down ;;
+around:?*)
+    shift
+    trap down EXIT
+    trap 'exit 1' HUP INT TERM
+    down
+    up
+    # A signal would not interrupt a command in the foreground.
+    "$@" &
+    trap 'kill $!; exit 1' HUP INT TERM
+    wait $!
+    ;;
 *)
-    echo "usage: tests/guest/kvm_lab.sh build | up | on N [COMMAND] | cut N | boot N [CPUS] | down" >&2
+    echo "usage: tests/guest/kvm_lab.sh build | up | on N [COMMAND] | cut N | boot N [CPUS] | down | around COMMAND" >&2
     exit 2
     ;;
 esac

@@ -4,6 +4,7 @@
 mod circles;
 mod docs;
 pub(crate) mod files;
+mod groups;
 pub(crate) mod hook_reference;
 mod layout;
 mod operations;
