@@ -94,6 +94,7 @@ mod store_damage;
 mod teams;
 mod teams_cli;
 mod teams_web;
+mod test_command;
 mod tidy;
 mod told;
 mod tools;
