@@ -22,7 +22,7 @@ const CARGO: &str = r#"
 [ $1 != nextest ] || exit 1
 [ $1 = test ] || exit 0
 while [ $1 != --exact ]; do shift; done; shift
-echo "$*" >>$STATE/tests
+echo "$*" >>$STATE/selected
 for name; do case $name in *bad*) echo "---- $name stdout ----"; exit 1; esac; done"#;
 
 struct Checkout(tempfile::TempDir);
@@ -214,14 +214,14 @@ fn a_group_gets_only_its_own_needs_and_names_what_it_left_out() {
     let checkout = with_tests();
     let missing = "1 of the tests in quick: they need the packages no-such-package";
     checkout.sh("deploy/test.sh").exits(0).says(&["incomplete", "disks (3) kvm-1 (1)", missing]);
-    assert_eq!((checkout.take("tests"), checkout.worked().len()), ("disks::c fast::a\n".to_owned(), 0));
+    assert_eq!((checkout.take("selected"), checkout.worked().len()), ("disks::c fast::a\n".to_owned(), 0));
     checkout.sh("env MUSTER_NOT_RUN=fail deploy/test.sh").exits(1).says(&[missing]);
     checkout.sh("deploy/test.sh --list").exits(0).says(&["Real disks", "needs: image", "failed"]);
-    checkout.take("tests");
+    checkout.take("selected");
 
     checkout.sh("deploy/test.sh --kvm").exits(0);
     checkout.sh("deploy/test.sh --labs").exits(1);
-    assert_eq!(checkout.take("tests"), "hosts::e\ndisks::labs::bad disks::labs::d\n");
+    assert_eq!(checkout.take("selected"), "hosts::e\ndisks::labs::bad disks::labs::d\n");
     assert_eq!(checkout.worked(), ["image"]);
     for (arguments, cause) in
         [("dsks", "no group or option \"dsks\""), ("--due 1h", "not \"1h\""), ("--only zz", "\"zz\"")]
@@ -238,7 +238,7 @@ fn the_commit_picks_a_case_and_the_printed_command_replays_it() {
     let failed = checkout.sh("deploy/test.sh safety").exits(1);
     checkout.commit(3);
     checkout.sh(&format!("env {}", failed.stdout.lines().last().unwrap())).exits(1);
-    assert_eq!(checkout.take("tests"), "disks::labs::d\ndisks::labs::bad\ndisks::labs::bad\n");
+    assert_eq!(checkout.take("selected"), "disks::labs::d\ndisks::labs::bad\ndisks::labs::bad\n");
 }
 
 #[test]

@@ -92,7 +92,6 @@ fn a_failed_migration_reports_what_the_receiving_qemu_said() {
 mod long {
     use super::*;
 
-    /// Only `--long` runs it: it downloads QEMU 10.
     #[test]
     fn a_guest_started_under_qemu_7_migrates_to_qemu_10_and_back() {
         if !has_qemu_7() {

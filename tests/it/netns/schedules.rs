@@ -1,5 +1,4 @@
-//! The failure schedules of `docs/recovery.md`, by their numbers, with a real guest. Only `deploy/test.sh --long` runs those
-//! whose names start with `long_`.
+//! The failure schedules of `docs/recovery.md`, by their numbers, with a real guest.
 
 use std::{
     fs, thread,

@@ -78,7 +78,7 @@ fn an_unread_record_stops_the_pruning(cluster: &Cluster) {
     let file = damage();
     let snapshots = || vault.sh(cluster, "ls repo/snapshots").exits(0).stdout;
     let before = snapshots();
-    let forget = format!("prune --forget {}", ids.split(' ').next().unwrap());
+    let forget = format!("prune -f --forget {}", ids.split(' ').next().unwrap());
     for verb in ["prune", &forget, "check"] {
         let refusal = cluster.gnt(&format!("backup remote {verb} vault")).exits(1);
         assert_eq!(snapshots(), before, "{verb}");

@@ -64,9 +64,7 @@ fn recover_is_refused_without_three_candidates_and_a_proof() {
 fn t15_a_recovery_runs_hooks_and_the_node_rejoins_drained() {
     let cluster = with_instance();
     cluster.ok("instance add -t mirror -n node4:node2 -s 8M -m 32M -o none other");
-    let (web, log) = (serve(&cluster, ""), cluster.dir().join("hooks"));
-    let metric = |series| sample(&checked_metrics(&web), series);
-    assert_eq!(metric(r#"muster_guest_recoverable{guest="web1"}"#), 1.0);
+    let log = cluster.dir().join("hooks");
     for directory in ["node-recover-pre.d", "instance-failover-pre.d", "instance-start-pre.d"] {
         let body =
             format!("echo $GANETI_HOOKS_PATH $GANETI_NODE_NAME $GANETI_INSTANCE_PRIMARY >>{}", log.display());
@@ -77,9 +75,6 @@ fn t15_a_recovery_runs_hooks_and_the_node_rejoins_drained() {
     let expected = "node-recover node4\ninstance-failover node4\ninstance-start node2\n";
     assert_eq!(fs::read_to_string(&log).unwrap(), expected, "the commit precedes the start");
     assert_eq!(cluster.instance("other").primary, "node4");
-    assert_eq!(metric(r#"muster_node_lost{node="node4"}"#), 1.0);
-    assert_eq!(metric(r#"muster_guest_recoverable{guest="web1"}"#), 0.0);
-    assert!(metric(r#"muster_guest_recovered_timestamp_seconds{guest="web1"}"#) > 0.0);
 
     cluster.devcluster(&["start", "node4"]).exits(0);
     shows(&cluster, WATCHER, "is drained after it was lost");
@@ -88,6 +83,19 @@ fn t15_a_recovery_runs_hooks_and_the_node_rejoins_drained() {
     cluster.ok("node modify --drained no node4");
     cluster.ok("node list -o mode").does_not_say("probation");
     assert_eq!(cluster.instance("web1").primary, "node2");
+}
+
+#[test]
+fn the_metrics_show_a_recovery() {
+    let cluster = with_instance();
+    let web = serve(&cluster, "");
+    let metric = |series| sample(&checked_metrics(&web), series);
+    assert_eq!(metric(r#"muster_guest_recoverable{guest="web1"}"#), 1.0);
+    cluster.devcluster(&["kill", "node4"]).exits(0);
+    runs_elsewhere(&cluster, "web1");
+    assert_eq!(metric(r#"muster_node_lost{node="node4"}"#), 1.0);
+    assert_eq!(metric(r#"muster_guest_recoverable{guest="web1"}"#), 0.0);
+    assert!(metric(r#"muster_guest_recovered_timestamp_seconds{guest="web1"}"#) > 0.0);
 }
 
 #[test]

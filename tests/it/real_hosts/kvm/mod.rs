@@ -1,4 +1,4 @@
-//! The tier of `deploy/test.sh --kvm`. Only node1's CPU has the SHA instructions.
+//! The tests of `deploy/test.sh --kvm`. Only node1's CPU has the SHA instructions.
 
 mod dedicated;
 mod devices;
