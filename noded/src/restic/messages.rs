@@ -57,7 +57,7 @@ const CAUSES: [(Cause, &str, &str); 8] = [
 ];
 
 /// The end of restic's standard error.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Messages {
     partial: Vec<u8>,
     lines: VecDeque<String>,

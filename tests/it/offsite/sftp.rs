@@ -9,7 +9,8 @@ mod long {
     use crate::{
         backups::create,
         cluster::{Cluster, wait_for},
-        offsite::vault::{Vault, has_fuse, restored, use_restic_0_18},
+        node_programs::wrapper,
+        offsite::vault::{Vault, has_fuse, restored, use_restic, use_restic_0_18},
     };
 
     struct Server(Child);
@@ -50,11 +51,18 @@ mod long {
         let vault = Vault { location: format!("sftp://root@{address}/{}", vault.location), ..vault };
         let (vault, content) =
             (vault.add(&cluster, "--ssh-key-file id --known-hosts-file known"), create(&cluster, 1));
+        cluster.ok("backup export -n node1 --remote vault web1");
+        // restic loses the messages of ssh in a race, and this one always does.
+        wrapper(
+            vault.safe.path(),
+            "lossy",
+            "/usr/bin/restic \"$@\" 2>&1 | grep -v '^subprocess ssh' >&2; exit 1",
+        );
+        use_restic(&cluster, &vault.safe.path().join("lossy"));
         vault
             .sh(&cluster, "gnt-backup remote modify --known-hosts-file unknown vault")
             .exits(1)
             .says(&["is not trusted"]);
-        cluster.ok("backup export -n node1 --remote vault web1");
         use_restic_0_18(&cluster);
         assert!(restored(&cluster, 1) == content);
     }

@@ -99,13 +99,15 @@ pub(super) fn scramble(cluster: &Cluster, from_mib: u64, mib: u64) {
 /// Makes the nodes use restic 0.18 instead of the installed release.
 pub(super) fn use_restic_0_18(cluster: &Cluster) {
     let program = start(Command::new(script("restic.sh")), "").finish_within(LIMIT).exits(0).stdout;
+    use_restic(cluster, Path::new(program.trim()));
+}
+
+pub(super) fn use_restic(cluster: &Cluster, program: &Path) {
     for node in cluster.nodes() {
         let file = cluster.dir().join(&node.name).join("noded.toml");
-        fs::write(
-            &file,
-            format!("restic_program = {:?}\n{}", program.trim(), fs::read_to_string(&file).unwrap()),
-        )
-        .unwrap();
+        let before = fs::read_to_string(&file).unwrap();
+        let others = Vec::from_iter(before.lines().filter(|line| !line.starts_with("restic_program")));
+        fs::write(&file, format!("restic_program = {program:?}\n{}\n", others.join("\n"))).unwrap();
         for verb in ["kill", "start"] {
             cluster.devcluster(&[verb, &node.name]).exits(0);
         }

@@ -4,6 +4,7 @@ use std::{
     fs::{self, File},
     io::{self, Read},
     os::fd::OwnedFd,
+    path::PathBuf,
     time::{Duration, Instant},
 };
 
@@ -27,6 +28,7 @@ const STALL_LIMIT: Duration = Duration::from_secs(30 * 60);
 const OUTAGE_GAP: Duration = Duration::from_secs(120);
 /// The time to remove its lock after an interruption.
 const QUIT_LIMIT: Duration = Duration::from_secs(5);
+const SSH_LOG_BYTES_MAX: u64 = 16 * 1024;
 
 /// A function that is called several times a second, and fails to interrupt restic.
 pub(super) type Tick<'a> = &'a dyn Fn() -> Result<()>;
@@ -42,6 +44,7 @@ pub(super) struct Run<'a> {
     /// Standard output and standard error, until they end.
     pipes: [Option<File>; 2],
     messages: Messages,
+    ssh_log: PathBuf,
     secrets: &'a Secrets,
     tick: Tick<'a>,
     /// For how long it may repeat failed requests. By itself, release 0.18 goes on for 15 minutes.
@@ -55,16 +58,22 @@ impl<'a> Run<'a> {
     pub(super) fn new(
         process: Process,
         pipes: [File; 2],
+        ssh_log: PathBuf,
         secrets: &'a Secrets,
         patience: Duration,
         tick: Tick<'a>,
     ) -> Self {
         let (pipes, messages, progress) = (pipes.map(Some), Messages::default(), (0, Instant::now()));
-        Run { process, exit: None, pipes, messages, secrets, tick, patience, outage: None, progress }
+        Run { process, exit: None, pipes, messages, ssh_log, secrets, tick, patience, outage: None, progress }
     }
 
     pub(super) fn error(&self, fallback: &str) -> BackupError {
-        let (cause, message) = self.messages.explain(fallback);
+        let mut logged = Vec::new();
+        let _it_only_adds_detail =
+            File::open(&self.ssh_log).and_then(|log| log.take(SSH_LOG_BYTES_MAX).read_to_end(&mut logged));
+        let mut messages = self.messages.clone();
+        messages.add(&logged, |text| self.secrets.redact(text));
+        let (cause, message) = messages.explain(fallback);
         BackupError::Restic { cause, message }
     }
 

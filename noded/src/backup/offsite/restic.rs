@@ -25,6 +25,8 @@ const OUTPUT_BYTES_MAX: u64 = 256 << 20;
 const QUERY_PATIENCE: Duration = Duration::from_secs(8);
 /// The others are left to restic's own limit, because a long run may see many harmless errors.
 const PATIENCE: Duration = Duration::MAX;
+/// restic relays the messages of ssh, but loses them if ssh exits before it has read them.
+const SSH_LOG: &str = "ssh.log";
 const LOCK_ATTEMPTS: u32 = 4;
 const LOCK_PAUSE: Duration = Duration::from_secs(2);
 
@@ -68,7 +70,8 @@ impl<'a> Restic<'a> {
         let options = match remote.location.backend() {
             Backend::Sftp(login) => vec![format!(
                 "--option=sftp.command=ssh -F none -oBatchMode=yes -oIdentitiesOnly=yes -oStrictHostKeyChecking=yes \
-                 -oConnectTimeout=20 -oServerAliveInterval=20 -i '{}' '-oUserKnownHostsFile={}' -s ssh://{login} sftp",
+                 -oConnectTimeout=20 -oServerAliveInterval=20 -E '{}' -i '{}' '-oUserKnownHostsFile={}' -s ssh://{login} sftp",
+                file(SSH_LOG, "")?,
                 file("ssh_key", &secrets.ssh_key)?,
                 file("known_hosts", &secrets.known_hosts)?
             )],
@@ -113,6 +116,8 @@ impl<'a> Restic<'a> {
             let ((output, stdout), (errors, log)) = (pipe()?, pipe()?);
             stdin.map_or(Ok(()), |mut file| file.rewind())?;
             let directory = self.scratch.path();
+            let ssh_log = directory.join(SSH_LOG);
+            File::create(&ssh_log)?;
             let command = Command {
                 program: Path::new("setpriv"),
                 arguments: &arguments,
@@ -121,7 +126,7 @@ impl<'a> Restic<'a> {
                 log: &log,
             };
             let process = command.spawn_between(stdin, &stdout, &OpenFiles::default())?;
-            Ok::<_, std::io::Error>(Run::new(process, [output, errors], secrets, patience, tick))
+            Ok::<_, std::io::Error>(Run::new(process, [output, errors], ssh_log, secrets, patience, tick))
         };
         Ok(start().map_err(failed("run", program))?)
     }
