@@ -266,6 +266,16 @@ mod long {
         probed.status.success() || crate::storage_lab::enter("kernel").is_some()
     }
 
+    /// Waits for the first boot, which takes minutes if the host is emulated too.
+    fn booted_slowly(cluster: &Cluster, name: &str) {
+        let is_up = || crate::guests::boots(cluster, 1, name) > 0;
+        crate::cluster::wait_until(std::time::Duration::from_secs(480), || {
+            std::thread::sleep(std::time::Duration::from_secs(5));
+            is_up()
+        });
+        booted(cluster, 1, name, 1);
+    }
+
     #[test]
     fn a_guest_boots_with_vhost_net() {
         if !kernel_passes("test -e /dev/vhost-net") {
@@ -273,7 +283,7 @@ mod long {
         }
         let cluster = isolated_cluster(1, BRIDGE);
         cluster.ok(&format!("{ADD} --net 0:link=br0 -H vhost_net=true web1"));
-        booted(&cluster, 1, "web1", 1);
+        booted_slowly(&cluster, "web1");
     }
 
     #[test]
@@ -285,7 +295,7 @@ mod long {
         on_node(&cluster, "ip link set br0 type bridge vlan_filtering 1");
         for (name, vlan) in [("web1", "100"), ("web2", "100:20")] {
             cluster.ok(&format!("{ADD} --net 0:link=br0,vlan={vlan} {name}"));
-            booted(&cluster, 1, name, 1);
+            booted_slowly(&cluster, name);
         }
         guests_reach_each_other(&cluster);
         let vlans = on_node(&cluster, "bridge -json vlan show");
