@@ -52,7 +52,7 @@ with_nextest() {
 with_cargo() {
     # As in .config/nextest.toml, most tests wait rather than compute.
     RUST_TEST_THREADS=${RUST_TEST_THREADS:-6} limited "${inside[@]}" cargo test --quiet --workspace --tests --no-fail-fast \
-        -- --exact "$@" | tee "$rows.log" || status=1
+        -- --exact "$@" 2>&1 | tee "$rows.log" || status=1
     sed -n 's/^---- \(.*\) stdout ----$/\1/p' "$rows.log" | sort -u >"$rows.failed"
 }
 
