@@ -44,6 +44,17 @@ impl Workspace {
         Workspace { program: config.restic_program.clone(), cache, temporary, run, records: Mutex::default() }
     }
 
+    /// Removes a snapshot's file from restic's cache, where release 0.14 keeps a bad reply for good.
+    pub(crate) fn evict(&self, snapshot: &SnapshotId) -> Result<(), FileError> {
+        let id = snapshot.as_str();
+        for repository in fs::read_dir(&self.cache).into_iter().flatten().flatten() {
+            if repository.path().is_dir() {
+                remove_file(&repository.path().join("snapshots").join(&id[..2]).join(id))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the place of the complete archive for a remote.
     pub(crate) fn staged(&self, remote: &RemoteName) -> PathBuf {
         self.temporary.join(format!("{remote}.tar"))

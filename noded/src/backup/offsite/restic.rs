@@ -173,9 +173,12 @@ impl<'a> Restic<'a> {
         // The files come first, so that another cluster's upload in between does not count as unread.
         let files = self.snapshot_files()?;
         let mut catalog = self.snapshots(&[])?;
-        if !catalog.unread(&files).is_empty() {
-            // Release 0.14 keeps a bad reply in its cache.
-            catalog = self.snapshots(&["--no-cache"])?;
+        let skipped = catalog.unread(&files);
+        if !skipped.is_empty() {
+            for snapshot in skipped {
+                self.workspace.evict(snapshot)?;
+            }
+            catalog = self.snapshots(&[])?;
         }
         let unread = catalog.unread(&files);
         let Some(first) = unread.first() else { return Ok(catalog) };
