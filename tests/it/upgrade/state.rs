@@ -197,7 +197,13 @@ fn backup_is_restored(release: &'static str) {
     cluster.accept_loss(1);
     recorded.start(&["master"]);
     recorded.wait_for_nodes();
-    compare(&recorded, |_| true, &[]);
+    // A restored cluster must take its remotes over before it writes to them.
+    let is_remotes = |command: &str| command.starts_with("backup remote list");
+    compare(&recorded, |command| !is_remotes(command), &[]);
+    compare(&recorded, is_remotes, &["mode"]);
+    if release == V0_3_0 {
+        cluster.ok("backup remote list -o mode").says(&["read-only"]);
+    }
     recorded.remote("clients/ci", "instance reboot db1").exits(0);
 }
 
