@@ -20,7 +20,7 @@ if [ "${1-}" = --inside ]; then
     as_root=$3
     shift 3
     mount --bind "$root" "$root"
-    mount -t tmpfs -o mode=1777 tmpfs "$root/tmp"
+    for dir in /tmp /var/tmp; do mount -t tmpfs -o mode=1777 tmpfs "$root$dir"; done
     mount -t proc proc "$root/proc"
     for dir in /dev /sys /etc/ssl/certs "$cargo" "$rustup" "$top"; do
         mkdir -p "$root$dir"
