@@ -96,6 +96,23 @@ fn an_unread_record_stops_the_pruning(cluster: &Cluster) {
     assert!(restored(cluster, 2) == disks(cluster, "web1"));
 }
 
+/// The changelog's remedy for a prune of 0.3.0 that has deleted a generation's data and left its record.
+fn a_pruned_generation_is_uploaded_again(cluster: &Cluster) {
+    let (first, vault) = (create(cluster, 1), Vault::new().add(cluster, ""));
+    cluster.ok("backup export -n node1 --remote vault web1");
+    scramble(cluster, 0, 1);
+    cluster.ok("backup export -n node1 --remote vault web1");
+    let data = "restic snapshots --json --tag kind=data,generation=1 | jq -r '.[].id'";
+    vault.sh(cluster, &format!("restic forget --prune $({data})")).exits(0);
+    assert_eq!(stored(cluster, "generation"), "2");
+    cluster.gnt("backup remote check vault").exits(1).says(&["generation 1 of web1 are gone"]);
+
+    cluster.ok("backup upload --remote vault --generation 1 web1");
+    cluster.ok("backup remote prune vault");
+    cluster.ok("backup remote check vault");
+    assert!(restored(cluster, 1) == first);
+}
+
 fn refusals_are_named(cluster: &Cluster) {
     let ((server, vault), content) = (Server::start(), create(cluster, 1));
     let vault = vault.add(cluster, &format!("{CREDENTIALS} --append-only yes"));
@@ -163,6 +180,11 @@ mod long {
     #[test]
     fn restic_0_18_deletes_nothing_while_a_record_cannot_be_read() {
         with_0_18(an_unread_record_stops_the_pruning);
+    }
+
+    #[test]
+    fn a_generation_whose_data_was_pruned_can_be_uploaded_again() {
+        with_installed(a_pruned_generation_is_uploaded_again);
     }
 
     #[test]
