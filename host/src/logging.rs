@@ -67,7 +67,9 @@ impl Log {
 impl Write for &Log {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match lock_read(&self.0).as_ref() {
-            Some(mut file) => file.write(bytes),
+            Some(mut file) => file
+                .write(bytes)
+                .inspect_err(|error| drop(writeln!(io::stderr(), "cannot write to the log file: {error}"))),
             None => io::stderr().write_all(bytes).map(|()| bytes.len()),
         }
     }
@@ -117,7 +119,9 @@ fn subscriber<W>(
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer);
+    // The library reports a failed write with `eprintln!`, which panics in the caller if standard error fails too.
+    let lines = tracing_subscriber::fmt().log_internal_errors(false);
+    let lines = lines.with_env_filter(filter).with_writer(writer);
     match format {
         LogFormat::Text => Box::new(lines.with_ansi(colours == Colours::OnTerminal).finish()),
         LogFormat::Json => Box::new(lines.json().flatten_event(true).finish()),

@@ -31,7 +31,9 @@ pub(crate) struct Daemon {
 fn spawn(file: &std::path::Path) -> Child {
     let mut command = Command::new("env");
     command.args(["--ignore-signal=XFSZ", env!("CARGO_BIN_EXE_muster-hooksrv")]);
-    command.arg("--config").arg(file).stdin(Stdio::null()).spawn().unwrap()
+    // A file, so that `fail_writes` leaves the daemon no place to complain.
+    let errors = fs::File::create(file.with_file_name("stderr")).unwrap();
+    command.arg("--config").arg(file).stdin(Stdio::null()).stderr(errors).spawn().unwrap()
 }
 
 impl Daemon {
