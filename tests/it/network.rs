@@ -266,7 +266,14 @@ mod long {
         probed.status.success() || crate::storage_lab::enter("kernel").is_some()
     }
 
-    /// Waits for the first boot, which takes minutes if the host is emulated too.
+    /// A node that uses KVM if it can. On an emulated host, a guest under TCG needs many minutes to boot.
+    fn one_node() -> Cluster {
+        let cluster = isolated_cluster(1, BRIDGE);
+        cluster.ok("cluster modify --accel auto");
+        cluster
+    }
+
+    /// Waits for the first boot, which takes longer if the host is emulated.
     fn booted_slowly(cluster: &Cluster, name: &str) {
         let is_up = || crate::guests::boots(cluster, 1, name) > 0;
         crate::cluster::wait_until(std::time::Duration::from_secs(480), || {
@@ -281,7 +288,7 @@ mod long {
         if !kernel_passes("test -e /dev/vhost-net") {
             return;
         }
-        let cluster = isolated_cluster(1, BRIDGE);
+        let cluster = one_node();
         cluster.ok(&format!("{ADD} --net 0:link=br0 -H vhost_net=true web1"));
         booted_slowly(&cluster, "web1");
     }
@@ -291,7 +298,7 @@ mod long {
         if !kernel_passes("ip link add br0 type bridge vlan_filtering 1") {
             return;
         }
-        let cluster = isolated_cluster(1, BRIDGE);
+        let cluster = one_node();
         on_node(&cluster, "ip link set br0 type bridge vlan_filtering 1");
         for (name, vlan) in [("web1", "100"), ("web2", "100:20")] {
             cluster.ok(&format!("{ADD} --net 0:link=br0,vlan={vlan} {name}"));

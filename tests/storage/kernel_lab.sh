@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs a command under Debian's own kernel, for a machine whose kernel lacks vhost-net or VLAN filtering. QEMU emulates the
-# host, which sees this machine's files. Its writes stay in its memory, and it has no network but loopback.
+# host, with AMD SVM so that it has KVM. The host sees this machine's files. Its writes stay in its memory, and it has no
+# network but loopback.
 #
 #   kernel_lab.sh                            unpacks the kernel into tests/.cache/kernel; nothing is installed
 #   kernel_lab.sh DIR COMMAND [ARGUMENT...]  also runs the command, and succeeds if that does
@@ -12,6 +13,7 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 cache=$top/tests/.cache/kernel
 
 "$top/tests/unpack.sh" kernel busybox-static "$(apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: //p' | head -n 1)"
+qemu=$("$top/tests/guest/qemu10.sh")/bin/qemu-system-x86_64
 [ $# -gt 0 ] || exit 0
 
 dir=$(realpath "$1")
@@ -23,7 +25,7 @@ modules=$(find "$cache" -path '*/lib/modules/*' -prune)
 mkdir "$stage/lib/modules/${modules##*/}"
 (cd "$modules" && cp -R --parents kernel/drivers/virtio kernel/drivers/vhost kernel/drivers/net/t[au][pn].ko* kernel/fs/9p \
     kernel/fs/netfs kernel/fs/overlayfs kernel/net/9p kernel/net/802 kernel/net/llc kernel/net/bridge/bridge.ko* \
-    "$stage/lib/modules/${modules##*/}")
+    kernel/arch/x86/kvm kernel/virt kernel/drivers/crypto/ccp kernel/drivers/char/hw_random "$stage/lib/modules/${modules##*/}")
 [ ! -d "$modules/kernel/fs/fscache" ] || cp -R "$modules/kernel/fs/fscache" "$stage/lib/modules/${modules##*/}"
 
 cat >"$stage/init" <<END
@@ -31,7 +33,7 @@ cat >"$stage/init" <<END
 set -e
 /bin/busybox --install -s /bin
 depmod
-modprobe -a virtio_pci 9pnet_virtio 9p overlay tun bridge vhost_net
+modprobe -a virtio_pci 9pnet_virtio 9p overlay tun bridge vhost_net kvm_amd
 mount -t 9p -o ro,trans=virtio,cache=loose,msize=512000 host /host
 mount -t tmpfs none /memory
 mkdir /memory/upper /memory/work
@@ -51,7 +53,7 @@ END
 chmod +x "$stage/init"
 (cd "$stage" && find . | bin/busybox cpio -o -H newc 2>/dev/null) >"$dir/initrd.cpio"
 
-timeout 1200 qemu-system-x86_64 -nodefaults -display none -no-reboot -accel tcg -cpu max -smp 2 -m 3G \
+timeout 1200 "$qemu" -nodefaults -display none -no-reboot -accel tcg -cpu EPYC,+svm,+npt -m 3G \
     -kernel "$cache"/boot/vmlinuz-* -initrd "$dir/initrd.cpio" -append 'console=ttyS0 quiet panic=-1 mitigations=off' \
     -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap -serial "file:$dir/console"
 cat "$dir/console"
