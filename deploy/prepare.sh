@@ -26,6 +26,10 @@ if [ "$purpose" = install ]; then
     install() {
         apt-get install -qq -y -o DPkg::Lock::Timeout=900 --no-install-recommends "$@" >/dev/null
     }
+    # Unless it is named, apt removes a qemu-utils from backports to make room for Debian's QEMU.
+    case " $* " in
+    *' qemu-'*) set -- "$@" qemu-utils ;;
+    esac
     apt-get update -qq
     if [ $# -gt 0 ] && ! said=$(install "$@" 2>&1); then
         # Some of QEMU's packages came from a suite that is not used any more: all are brought to one version.

@@ -1,11 +1,17 @@
 //! `deploy/test.sh` and `.ci/run` in a checkout of their own, with stand-ins for the groups, Cargo, Git and the clock.
 
-use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use crate::{
     cluster::{Output, run},
     node_programs::wrapper,
     tidy::files::top,
+    tools::not_run,
 };
 
 const START_S: u64 = 1_800_000_000;
@@ -253,4 +259,48 @@ fn the_plan_marks_a_test_without_a_group_and_a_prefix_without_a_test() {
 fn commits_share_half_of_their_seeds() {
     let [fixed, moved] = crate::seeds::halves(1, 9);
     assert_eq!((fixed, moved.start, moved.count()), (1..5, 5 + 9 * crate::seeds::of_commit(), 5));
+}
+
+/// The real apt simulates the installation, with a package database and a repository of the test's own.
+#[test]
+fn installing_qemu_keeps_qemu_img_from_backports_available() {
+    if !Path::new("/usr/bin/apt-get").exists() {
+        return not_run("the installation of packages: this needs apt");
+    }
+    let checkout = Checkout::new("");
+    let package = |name, version, more| {
+        format!(
+            "Package: {name}\nVersion: {version}\nArchitecture: all\nFilename: {name}.deb\nSize: 1\n{more}\n\n"
+        )
+    };
+    let installed = "Status: install ok installed\nBreaks: qemu-system-common (<< 8)";
+    checkout.write("status", &package("qemu-utils", "10", installed));
+    let offered = [
+        package("qemu-system-x86", "7", "Depends: qemu-system-common"),
+        package("qemu-system-common", "7", ""),
+        package("qemu-utils", "7", ""),
+    ];
+    checkout.write("Packages", &offered.concat());
+    let dir = checkout.0.path().display();
+    for name in ["etc", "lists/partial", "cache"] {
+        fs::create_dir_all(checkout.path(name)).unwrap();
+    }
+    checkout.write("etc/sources.list", &format!("deb [trusted=yes] copy:{dir} ./\n"));
+    let settings = format!(
+        r#"Dir::Etc "{dir}/etc"; Dir::Cache "{dir}/cache"; Dir::State::lists "{dir}/lists";
+           Dir::State::status "{dir}/status"; APT::Get::Simulate "true"; APT::Sandbox::User "root";"#
+    );
+    checkout.write("apt.conf", &settings);
+    wrapper(&checkout.path("bin"), "apt-get", r#"/usr/bin/apt-get "$@" >$STATE/simulated"#);
+    wrapper(&checkout.path("bin"), "id", "echo 0");
+
+    let script = top().join("deploy/prepare.sh");
+    checkout
+        .sh(&format!("env APT_CONFIG={dir}/apt.conf {} install qemu-system-x86", script.display()))
+        .exits(0);
+    let simulated = checkout.take("simulated");
+    assert!(
+        simulated.contains("Inst qemu-system-x86") && simulated.contains("Inst qemu-utils [10] (7"),
+        "{simulated}"
+    );
 }
