@@ -45,6 +45,8 @@ cat >"$stage/second" <<END
 export PATH=/usr/sbin:/usr/bin MUSTER_LAB=/tmp
 mount -t proc none /proc; mount -t sysfs none /sys; mount -t devtmpfs none /dev; mount -t tmpfs none /run
 mkdir /dev/pts /dev/shm; mount -t devpts none /dev/pts; ln -s /proc/self/fd /dev/fd
+# There is no udev to set this, and guests do not run as root.
+chmod 666 /dev/kvm
 ip link set lo up
 (cd $PWD && exec $*) </dev/null && echo "THE COMMAND HAS SUCCEEDED"
 echo o >/proc/sysrq-trigger
@@ -54,7 +56,8 @@ chmod +x "$stage/init"
 (cd "$stage" && find . | bin/busybox cpio -o -H newc 2>/dev/null) >"$dir/initrd.cpio"
 
 timeout 1200 "$qemu" -nodefaults -display none -no-reboot -accel tcg -cpu EPYC,+svm,+npt -m 3G \
-    -kernel "$cache"/boot/vmlinuz-* -initrd "$dir/initrd.cpio" -append 'console=ttyS0 quiet panic=-1 mitigations=off' \
+    -kernel "$cache"/boot/vmlinuz-* -initrd "$dir/initrd.cpio" \
+    -append 'console=ttyS0 quiet panic=-1 mitigations=off tsc=reliable no_timer_check' \
     -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap -serial "file:$dir/console"
 cat "$dir/console"
 grep -q '^THE COMMAND HAS SUCCEEDED' "$dir/console"
