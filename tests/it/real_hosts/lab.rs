@@ -91,7 +91,10 @@ impl Lab {
             }} | socat - UNIX:$(echo /run/muster/*.c) >/dev/null
             said; said | grep -q '{pattern}'"
         );
-        self.ok(node, &lines).stdout
+        let output = self.on(node, &lines);
+        let state = "gnt-instance list; tail -n 20 /var/lib/muster/node/qemu/*/*.log; dmesg | tail";
+        assert!(output.status.success(), "no answer to `{typed}`: {output}\n{}", self.on(node, state));
+        output.stdout
     }
 
     #[track_caller]
