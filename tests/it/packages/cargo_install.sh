@@ -13,6 +13,8 @@ mkdir home
 for shared in registry config.toml config; do
     [ ! -e "${CARGO_HOME:-$HOME/.cargo}/$shared" ] || ln -s "${CARGO_HOME:-$HOME/.cargo}/$shared" home/
 done
+# A user does not lint, and Cargo compiles the shared crates again for each of the five packages.
+unset RUSTC_WORKSPACE_WRAPPER
 # A debug build finds its files as a release build does, in a third of the time.
 CARGO_HOME=$dir/home $command --debug --quiet
 rm -rf clone home muster-build

@@ -86,7 +86,7 @@ mod long {
         let dir = tempfile::Builder::new().prefix("muster-").tempdir_in("/tmp").unwrap();
         let mut command = Command::new(source("tests/it/packages/cargo_install.sh"));
         command.arg(dir.path());
-        finish(command).says(&["db1 is not allowed"]);
+        start(command, "").finish_within(2 * LIMIT).exits(0).says(&["db1 is not allowed"]);
     }
 
     #[test]
