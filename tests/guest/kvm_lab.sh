@@ -12,7 +12,7 @@
 #
 # nodeN has 192.0.2.1N on the bridge br0, whose port eth0 is cabled to the other host, and an empty /dev/vdb. eth1 only
 # carries SSH from this machine's loopback address. Both CPUs have the same model name, but only node1's has SHA.
-# node2 also has an IOMMU, and a disk to pass through at 00:10.0. On a host with two CPUs, guests get spurious interrupts.
+# node2 also has an IOMMU, and a disk to pass through at 00:10.0.
 #
 # A UEFI guest under KVM aborts the emulator, and with it the host.
 set -eu
@@ -96,6 +96,7 @@ power_on() {
         truncate -s 4G "$host/spare.raw" "$host/passed.raw"
     fi
     rm -f "$host/cable" "$host/ssh"
+    cc -O2 -shared -fPIC -Wl,-z,now -o "$host/inject_once.so" "$top/tests/guest/inject_once.c"
     cpu=EPYC,+svm,+npt
     more=
     if [ "$1" = 2 ]; then
@@ -107,7 +108,8 @@ power_on() {
     cable=local.type=unix,local.path=$host/cable,remote.type=unix,remote.path=$lab/node$((3 - $1))/cable
     # shellcheck disable=SC2086 # $more has several words.
     "$("$top/tests/guest/qemu10.sh")/bin/qemu-system-x86_64" -nodefaults -display none -daemonize -D "$host/crash.log" \
-        -accel tcg,thread=single -smp "${2:-1}" -drive "if=none,id=passed,format=raw,file=$host/passed.raw" $more \
+        -accel tcg,thread=single -plugin "$host/inject_once.so" -smp "${2:-1}" \
+        -drive "if=none,id=passed,format=raw,file=$host/passed.raw" $more \
         -pidfile "$host/pid" -machine q35 -cpu "$cpu" -m 2G -kernel "$image/vmlinuz" -initrd "$image/initrd" \
         -append "root=/dev/vda console=ttyS0 quiet systemd.hostname=node$1 net.ifnames=0 mitigations=off tsc=reliable \
             no_timer_check cryptomgr.notests nowatchdog norandmaps nokaslr init_on_alloc=0 audit=0 intel_iommu=on iommu=pt \

@@ -66,6 +66,10 @@ fn vcpus_are_pinned_and_memory_comes_from_huge_pages() {
     );
     assert_eq!(Vec::from_iter(allowed.stdout.lines()), ["1", "0", "0-1"]);
     lab.ok(2, &format!("grep -E '^HugetlbPages:\\s+[1-9]' /proc/{QEMU}/status"));
+    // This tests the hosts: without tests/guest/inject_once.c, one with two CPUs resets the guest within seconds.
+    lab.counters(2, "l?");
+    lab.ok(2, "sleep 30; test $(grep -c 'GUEST READY' /var/lib/muster/node/qemu/*/console.log) = 1");
+    lab.keeps_checking(2);
     assert_eq!(unused().trim(), "6");
     lab.on(1, &format!("{ADD},hugepages=2M tiny2")).exits(1).says(&["has 6 huge pages of 2M left"]);
     lab.ok(1, "gnt-instance remove -f --shutdown-timeout 0 tiny1");
