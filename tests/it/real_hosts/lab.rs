@@ -92,8 +92,12 @@ impl Lab {
             said; said | grep -q '{pattern}'"
         );
         let output = self.on(node, &lines);
-        let state = "gnt-instance list; tail -n 20 /var/lib/muster/node/qemu/*/*.log; dmesg | tail";
-        assert!(output.status.success(), "no answer to `{typed}`: {output}\n{}", self.on(node, state));
+        assert!(
+            output.status.success(),
+            "no answer to `{typed}`: {output}\n{}\n{}",
+            self.on(1, "gnt-instance list"),
+            self.on(node, "dmesg | tail; tail -n 20 /var/lib/muster/node/qemu/*/*.log")
+        );
         output.stdout
     }
 

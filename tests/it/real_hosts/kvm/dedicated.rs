@@ -66,7 +66,7 @@ fn vcpus_are_pinned_and_memory_comes_from_huge_pages() {
     );
     assert_eq!(Vec::from_iter(allowed.stdout.lines()), ["1", "0", "0-1"]);
     lab.ok(2, &format!("grep -E '^HugetlbPages:\\s+[1-9]' /proc/{QEMU}/status"));
-    // This tests the hosts: without tests/guest/inject_once.c, one with two CPUs resets the guest within seconds.
+    // This tests the hosts: without tests/guest/inject_once.c, one with two CPUs crashes the guest within seconds.
     lab.counters(2, "l?");
     lab.ok(2, "sleep 30; test $(grep -c 'GUEST READY' /var/lib/muster/node/qemu/*/console.log) = 1");
     lab.keeps_checking(2);
