@@ -50,7 +50,8 @@ impl Operation for NodeFence {
     }
 
     fn locks(&self) -> Locks {
-        Locks::within_cluster().exclusive(LockName::Node(&self.name))
+        // Shared, so that it waits for no job that merely uses the node. The node still cannot return meanwhile.
+        Locks::within_cluster().shared(LockName::Node(&self.name))
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Self::Checked, Refusal> {
