@@ -23,7 +23,7 @@ enum Admits {
 }
 
 /// The kinds of objects whose locks the jobs of unrelated instances share.
-const COMMON_OBJECTS: [&str; 4] = ["node", "group", "network", "exports"];
+const COMMON_OBJECTS: [&str; 5] = ["node", "group", "network", "exports", "remote"];
 
 /// Returns the kind of a lock's object, or `None` for a cluster-wide lock.
 fn object_kind(name: &str) -> Option<&str> {
