@@ -107,6 +107,11 @@ impl CloneSource {
                 Unconfirmed::REASON
             )));
         }
+        if self.snapshot.is_none() && original.instance.disks_active {
+            return Err(Refusal::wrong_state(format!(
+                "the disks of {name} are active: run gnt-instance deactivate-disks {name} first"
+            )));
+        }
         for (node, _) in &original.disks {
             lookup::node_with_disks(cluster, node)
                 .map_err(|why| why.reworded(format!("the disks of {name} are unavailable: {why}")))?;
