@@ -5,7 +5,7 @@ use uuid::Uuid;
 use super::{
     capture, deletion,
     export::{BackupExport, Checked},
-    owners,
+    hardware, owners,
 };
 use crate::{
     calls::{BackupCall, BackupImage, GenerationRef, Image},
@@ -16,22 +16,8 @@ use crate::{
     },
     names::GenerationName,
     ops::{BackupUpload, CheckInput, Plan, Refusal, lookup, plan_parts},
-    params::{Overrides, Params},
     text,
 };
-
-/// The hypervisor parameters that an installed system needs unchanged to boot and to find its devices.
-const HARDWARE: [&str; 7] = [
-    "disk_type",
-    "firmware",
-    "kvm_pci_reservations",
-    "machine_version",
-    "nic_type",
-    "scsi_controller_type",
-    "use_localtime",
-];
-/// More of them, which are saved only if they are on, because nodes before 0.3.0 do not know them.
-const OPTIONAL_HARDWARE: [&str; 2] = ["secure_boot", "tpm"];
 
 /// Lists the instance's own generations on the target node, from the oldest.
 fn generations<'a>(op: &BackupExport, cluster: &'a Cluster, instance: &Instance) -> Vec<&'a Export> {
@@ -143,7 +129,6 @@ pub(super) fn check(
             op.node
         )));
     }
-    let hv = given.cluster.hv_of(instance);
     let generation = Generation {
         directory: all
             .last()
@@ -155,9 +140,7 @@ pub(super) fn check(
         stored_bytes: 0,
         was_frozen: false,
         pending_upload: remote(op, given.cluster)?,
-        hardware: Overrides::from_pairs(hv.entries().map(|(def, value)| (def.name, value)).filter(
-            |(name, value)| HARDWARE.contains(name) || (OPTIONAL_HARDWARE.contains(name) && value == "True"),
-        ))?,
+        hardware: hardware::of(given.cluster, instance)?,
     };
     Ok((generation, pruned))
 }

@@ -5,6 +5,7 @@ pub(super) mod choice;
 mod deletion;
 pub(super) mod export;
 mod generation;
+pub(super) mod hardware;
 pub(super) mod owners;
 pub(super) mod remove;
 #[cfg(test)]

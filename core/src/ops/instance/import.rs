@@ -16,12 +16,11 @@ use crate::{
     offsite::{Segments, SnapshotId},
     ops::{
         Change, InstanceAdd, Plan, Refusal,
-        backup::{export::exported_nics, owners, remove},
+        backup::{export::exported_nics, hardware, owners, remove},
         lookup,
         network::allocation,
         plan_parts, volumes,
     },
-    params::{HvParams, Overrides, Params},
     text,
 };
 
@@ -338,23 +337,8 @@ fn plan_raw_dumps(mut plan: Plan, dumps: &Dumps, export: &Export, instance: &Ins
 /// Sets the hardware of a generation on the instance, where it would now inherit other values.
 pub(super) fn restore_hardware(cluster: &Cluster, instance: &mut Instance, export: Option<&Export>) {
     if let Some(export) = export {
-        instance.params.hv = changed_hardware(cluster, instance, export).under(&instance.params.hv);
+        instance.params.hv = hardware::changed(cluster, instance, export).under(&instance.params.hv);
     }
-}
-
-/// Returns the hardware of a generation that differs from the instance's.
-pub(super) fn changed_hardware(
-    cluster: &Cluster,
-    instance: &Instance,
-    export: &Export,
-) -> Overrides<HvParams> {
-    let Some(hardware) = export.generation.as_ref().map(|it| &it.hardware) else {
-        return Overrides::default();
-    };
-    let now = cluster.hv_of(instance);
-    hardware.without(|name| {
-        now.entries().any(|(def, value)| def.name == name && hardware.get(name) == Some(&value))
-    })
 }
 
 /// Adds the exported disks, with the settings that the user overrides.

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{draft::Draft, import};
+use super::draft::Draft;
 use crate::{
     devices::{Device, DiskSettings},
     edit::Edit,
@@ -14,8 +14,8 @@ use crate::{
     names::InstanceName,
     ops::{
         BackupChoice, Change, CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind,
-        Operation, PlacementOptions, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
-        guest, hooks, lookup, mirror::mirroring, plan_parts, volumes,
+        Operation, PlacementOptions, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
+        backup::hardware, examples, guest, hooks, lookup, mirror::mirroring, plan_parts, volumes,
     },
 };
 
@@ -83,7 +83,7 @@ fn add_disk(draft: &mut Draft<'_>, position: usize, saved: &ExportedDisk) -> Res
 
 /// Sets the firmware and the device models that the restored system needs, and returns a warning if they differ.
 fn restore_hardware(cluster: &Cluster, instance: &mut Instance, export: &Export) -> Option<String> {
-    let changed = import::changed_hardware(cluster, instance, export);
+    let changed = hardware::changed(cluster, instance, export);
     instance.params.hv = instance.params.hv.under(&changed);
     let settings = Vec::from_iter(changed.iter().map(|(name, value)| format!("{name}={value}")));
     (!settings.is_empty()).then(|| format!("it gets the hardware of the backup: {}", settings.join(", ")))
