@@ -58,6 +58,16 @@ pub struct Line<'a> {
     text: &'a str,
 }
 
+fn read_limited(name: &Path, source: impl Read, bytes_max: u64) -> Result<Vec<u8>, UserFileError> {
+    let mut bytes = Vec::new();
+    let mut source = source.take(bytes_max.saturating_add(1));
+    source.read_to_end(&mut bytes).map_err(failed("read", name))?;
+    if source.limit() == 0 {
+        return Err(UserFileError::TooLarge { file: name.display().to_string(), bytes_max });
+    }
+    Ok(bytes)
+}
+
 impl UserFile {
     /// Reads a file. One that is too large is refused without reading more than the limit.
     pub fn read(path: &Path, bytes_max: u64) -> Result<Self, UserFileError> {
@@ -66,6 +76,14 @@ impl UserFile {
             return Err(UserFileError::TooLarge { file: path.display().to_string(), bytes_max });
         }
         Self::read_from(path, file, bytes_max)
+    }
+
+    /// Reads the bytes of a file, or of standard input for `-`, for content that must not be decoded.
+    pub fn read_bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, UserFileError> {
+        if path == Path::new("-") {
+            return read_limited(Path::new("standard input"), io::stdin(), bytes_max);
+        }
+        read_limited(path, File::open(path).map_err(failed("read", path))?, bytes_max)
     }
 
     /// Reads a file, or standard input for `-`.
@@ -85,13 +103,7 @@ impl UserFile {
     }
 
     fn read_from(name: &Path, source: impl Read, bytes_max: u64) -> Result<Self, UserFileError> {
-        let mut bytes = Vec::new();
-        let mut source = source.take(bytes_max.saturating_add(1));
-        source.read_to_end(&mut bytes).map_err(failed("read", name))?;
-        if source.limit() == 0 {
-            return Err(UserFileError::TooLarge { file: name.display().to_string(), bytes_max });
-        }
-        Self::decode(name, bytes)
+        Self::decode(name, read_limited(name, source, bytes_max)?)
     }
 
     /// Decodes a file's content.

@@ -74,6 +74,9 @@ pub(super) fn read(flag: &str, path: &Path) -> Result<String, Failure> {
         .map_err(|error| Failure::Usage(format!("{flag}: {}", error_chain(&error))))?;
     match file.text().trim() {
         "" => Err(Failure::Usage(format!("{flag}: {} is empty", path.display()))),
+        text if text.contains(char::REPLACEMENT_CHARACTER) => {
+            Err(Failure::Usage(format!("{flag}: {} is not valid UTF-8", path.display())))
+        }
         text => Ok(text.to_owned()),
     }
 }

@@ -12,7 +12,7 @@ use muster_core::{
     names::RemoteName,
     offsite::{Location, Secrets},
 };
-use muster_host::{MODE_PRIVATE, hex_of};
+use muster_host::{MODE_PRIVATE, PEM_BYTES_MAX, UserFile, UserFileError, error_chain, hex_of};
 use muster_proto::convert::offsite::write_secrets;
 use rustix::rand::{GetRandomFlags, getrandom};
 use uuid::Uuid;
@@ -24,18 +24,71 @@ use crate::{
     output::note,
 };
 
-pub(super) fn read(flags: &RemoteFlags) -> Result<Secrets, Failure> {
-    let text = |flag, path: &Option<PathBuf>| {
-        path.as_ref()
-            .map_or(Ok(String::new()), |path| oidc::read(flag, path).map(|it| it.replace("\r\n", "\n")))
+/// The content of a key file.
+enum Key {
+    /// As restic reads it.
+    Exact(String),
+    /// With U+FFFD in place of the bytes that are not UTF-8, as release 0.3.0 gave it to restic.
+    Altered(String),
+}
+
+fn read_key(flag: &str, path: &Path) -> Result<Key, Failure> {
+    let unreadable = |error: UserFileError| Failure::Usage(format!("{flag}: {}", error_chain(&error)));
+    let bytes = UserFile::read_bytes(path, PEM_BYTES_MAX).map_err(unreadable)?;
+    // restic drops a byte order mark and the white space around the key, and keeps the line endings within it.
+    let key = match std::str::from_utf8(&bytes) {
+        Ok(text) => Key::Exact(text.strip_prefix('\u{feff}').unwrap_or(text).trim().to_owned()),
+        Err(_) => {
+            let text = UserFile::decode(path, bytes).map_err(unreadable)?.text().trim().to_owned();
+            // restic decodes UTF-16 too.
+            if text.contains(char::REPLACEMENT_CHARACTER) { Key::Altered(text) } else { Key::Exact(text) }
+        }
     };
+    match &key {
+        Key::Exact(text) if text.is_empty() => {
+            Err(Failure::Usage(format!("{flag}: {} is empty", path.display())))
+        }
+        Key::Exact(_) | Key::Altered(_) => Ok(key),
+    }
+}
+
+/// Reads the key of an existing repository.
+fn existing_key(path: &Path) -> Result<String, Failure> {
+    match read_key("--key-file", path)? {
+        Key::Exact(key) => Ok(key),
+        Key::Altered(key) => {
+            note(&format!(
+                "warning: {} is not valid UTF-8, so it opens only a repository that Muster 0.3.0 created with it. \
+                 For any other, add a key in UTF-8 with restic key add",
+                path.display()
+            ));
+            Ok(key)
+        }
+    }
+}
+
+/// Reads the key for a new repository from a file that exists already.
+fn chosen_key(path: &Path) -> Result<String, Failure> {
+    let why = match read_key("--new-key", path)? {
+        Key::Exact(key) if key.len() >= 20 && !key.contains(['\n', '\r']) => return Ok(key),
+        Key::Exact(_) => "is not one line of at least 20 characters",
+        Key::Altered(_) => {
+            "is not valid UTF-8: name a new file, or use --key-file for an existing repository"
+        }
+    };
+    Err(Failure::Usage(format!("--new-key: {} exists, and {why}", path.display())))
+}
+
+pub(super) fn read(flags: &RemoteFlags) -> Result<Secrets, Failure> {
+    let text =
+        |flag, path: &Option<PathBuf>| path.as_ref().map_or(Ok(String::new()), |path| oidc::read(flag, path));
     let credentials = match text("--credentials-file", &flags.credentials_file)?.as_str() {
         "" => Secrets::default(),
         text => Secrets::parse_credentials(text)
             .map_err(|why| Failure::Usage(format!("--credentials-file: {why}")))?,
     };
     Ok(Secrets {
-        key: text("--key-file", &flags.key_file)?,
+        key: flags.key_file.as_deref().map(existing_key).transpose()?.unwrap_or_default(),
         ca: text("--ca-file", &flags.ca_file)?,
         ssh_key: text("--ssh-key-file", &flags.ssh_key_file)?,
         known_hosts: text("--known-hosts-file", &flags.known_hosts_file)?,
@@ -66,15 +119,7 @@ pub(super) fn for_new(
     let path = std::path::absolute(path).map_err(unwritable)?;
     match write_new(&path, &secrets.key) {
         // A failed attempt may have created the repository with it.
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-            secrets.key = oidc::read("--new-key", &path)?;
-            if secrets.key.len() < 20 || secrets.key.contains('\n') {
-                return Err(Failure::Usage(format!(
-                    "--new-key: {} exists, and is not one line of at least 20 characters",
-                    path.display()
-                )));
-            }
-        }
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => secrets.key = chosen_key(&path)?,
         written => written.map_err(unwritable)?,
     }
     note(&format!(

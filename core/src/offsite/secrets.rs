@@ -58,7 +58,9 @@ impl Secrets {
             if !field.is_empty() {
                 return Err(format!("line {number} repeats a setting: keep only one profile"));
             }
-            value.trim().trim_matches(['"', '\'']).clone_into(field);
+            *field = unquoted(value.trim())
+                .ok_or_else(|| format!("line {number} has an unclosed quote, or text after its value"))?
+                .to_owned();
         }
         if secrets.access_key_id.is_empty() || secrets.secret_access_key.is_empty() {
             return Err("it must set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned());
@@ -99,4 +101,14 @@ impl Secrets {
         let set = [&self.key, &self.secret_access_key].into_iter().filter(|it| !it.is_empty());
         set.fold(message.to_owned(), |text, secret| text.replace(secret, "<secret>"))
     }
+}
+
+/// Returns the value of an assignment without its quotes and without a comment after it. Nothing is expanded.
+fn unquoted(text: &str) -> Option<&str> {
+    let (value, rest) = match text.chars().next() {
+        Some(quote @ ('"' | '\'')) => text[1..].split_once(quote)?,
+        _ => text.split_at(text.find(char::is_whitespace).unwrap_or(text.len())),
+    };
+    let is_comment = rest.starts_with(char::is_whitespace) && rest.trim_start().starts_with(['#', ';']);
+    (rest.is_empty() || is_comment).then_some(value)
 }

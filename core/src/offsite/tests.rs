@@ -116,3 +116,24 @@ fn credentials_are_read_in_both_notations_and_never_quoted() {
         assert!(!Secrets::parse_credentials(text).unwrap_err().contains("b/"));
     }
 }
+
+#[test]
+fn a_credential_arrives_exactly_or_is_refused() {
+    let read = |value: &str| {
+        let text = format!("AWS_ACCESS_KEY_ID=A\nAWS_SECRET_ACCESS_KEY={value}");
+        Secrets::parse_credentials(&text).map(|it| it.secret_access_key)
+    };
+    for (text, value) in [
+        ("\"b\" # since May", "b"),
+        ("b\t# x", "b"),
+        ("b#c", "b#c"),
+        ("'b # c'", "b # c"),
+        ("\"b'\"", "b'"),
+        ("b$c", "b$c"),
+    ] {
+        assert_eq!(read(text).as_deref(), Ok(value));
+    }
+    for text in ["\"b", "'b'c", "b c", "\"b\"#c"] {
+        assert!(read(text).unwrap_err().starts_with("line 2 "), "{text}");
+    }
+}
