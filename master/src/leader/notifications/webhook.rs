@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
+use http::header::AUTHORIZATION;
 use muster_host::wall_clock_ms;
+use percent_encoding::percent_decode_str;
 use ring::hmac;
 use tokio::task::spawn_blocking;
 
@@ -31,11 +33,20 @@ pub(super) async fn heartbeat(target: &Target) -> Result<(), String> {
 
 async fn request(
     target: Target,
-    head: http::request::Builder,
+    mut head: http::request::Builder,
     body: impl ureq::AsSendBody + Send + 'static,
 ) -> Result<(), String> {
     let sent = spawn_blocking(move || {
-        let url = target.url()?;
+        let mut url = target.url()?;
+        // The HTTP library would send a URL's credentials with their percent signs.
+        if !url.username().is_empty() || url.password().is_some() {
+            let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+            let decoded = Vec::from_iter(percent_decode_str(&pair));
+            head = head.header(AUTHORIZATION, format!("Basic {}", BASE64_STANDARD.encode(decoded)));
+            url.set_username("")
+                .and(url.set_password(None))
+                .map_err(|()| "the URL has no host".to_owned())?;
+        }
         let trusted = if url.scheme() == "https" { target.certificates()? } else { Vec::new() };
         let request = head.uri(url.as_str()).body(body).map_err(|error| error.to_string())?;
         let response = agent(tls_config(&trusted), is_loopback(&url), TIMEOUT).run(request);
