@@ -97,5 +97,7 @@ fn delete(restic: &Restic<'_>, groups: [BTreeSet<&SnapshotId>; 2]) -> Result<()>
             )));
         }
     }
+    // Repacking writes before it deletes, so a full remote first needs the room of the packs that are wholly unused.
+    restic.run(&["prune", "--max-repack-size=0"])?;
     restic.run(&["prune", "--cleanup-cache"]).map(drop)
 }
