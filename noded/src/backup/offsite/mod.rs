@@ -10,4 +10,5 @@ pub(crate) mod queries;
 mod restic;
 mod segments;
 pub(super) mod tasks;
+mod unlock;
 mod upload;

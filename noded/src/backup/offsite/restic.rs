@@ -12,7 +12,10 @@ use muster_core::offsite::{Backend, Catalog, RemoteAccess, SnapshotId};
 use muster_host::{Command, MODE_PRIVATE, OpenFiles, failed, make_private_dir, write_atomic};
 use tempfile::TempDir;
 
-use super::process::{Run, Tick, pipe, read_error};
+use super::{
+    process::{Run, Tick, pipe, read_error},
+    unlock::unlock,
+};
 use crate::{
     backup::{BackupError, Result, error::check_cancel},
     cancel::Cancel,
@@ -131,13 +134,13 @@ impl<'a> Restic<'a> {
         Ok(start().map_err(failed("run", program))?)
     }
 
-    /// Repeats a command that finds the repository locked. `restic unlock` removes only the locks of dead processes.
+    /// Repeats a command that finds the repository locked.
     pub(super) fn while_locked<T>(&self, command: impl Fn() -> Result<T>) -> Result<T> {
         for attempt in 0..LOCK_ATTEMPTS - 1 {
             match command() {
                 Err(BackupError::Restic { cause: Some(Cause::Locked), .. }) => {
                     self.cancel.wait(LOCK_PAUSE * attempt)?;
-                    self.output(&["unlock"], None)?;
+                    unlock(self)?;
                 }
                 result => return result,
             }
@@ -145,7 +148,8 @@ impl<'a> Restic<'a> {
         command()
     }
 
-    fn output(&self, words: &[&str], stdin: Option<&File>) -> Result<String> {
+    /// Runs a command once, and returns its output.
+    pub(super) fn output(&self, words: &[&str], stdin: Option<&File>) -> Result<String> {
         let tick = || check_cancel(self.cancel);
         let (mut run, mut output) = (self.start(words, stdin, &tick)?, String::new());
         (&mut run).take(OUTPUT_BYTES_MAX).read_to_string(&mut output).map_err(read_error)?;
