@@ -5,6 +5,7 @@
 pub mod access;
 pub mod amounts;
 pub mod calls;
+pub mod catalogue;
 pub mod certificates;
 pub mod change;
 pub mod cloud_init;

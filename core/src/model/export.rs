@@ -39,6 +39,9 @@ pub struct Export {
     pub os: OsName,
     /// Milliseconds since 1970.
     pub created_ms: u64,
+    /// Its [place in the lineage](crate::catalogue); `None` if it is from before 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sequence: Option<u64>,
     /// Whether the guest was down while it was copied.
     pub did_shutdown: bool,
     /// `None` in exports of releases before 0.2.0, which saved neither NICs nor tags.
@@ -81,6 +84,9 @@ impl Export {
 /// A disk of an exported instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExportedDisk {
+    /// The disk's [`identity`](super::Disk::identity); `None` if the backup is from before 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<Uuid>,
     pub name: Option<DeviceName>,
     pub slot: Slot,
     pub size_mib: u64,

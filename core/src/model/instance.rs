@@ -84,9 +84,18 @@ pub struct Disk {
     /// The replicas on the secondary node.
     #[serde(deserialize_with = "exact")]
     pub mirrors: Vec<Mirror>,
+    /// The identity of the disk from whose backup it was made. It is its own UUID if it was added to an existing instance, which
+    /// tells it from an earlier disk in its slot even in backups without identities.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Uuid>,
 }
 
 impl Disk {
+    /// Returns the UUID by which backups know it. Unlike `id`, it survives an import.
+    pub fn identity(&self) -> Uuid {
+        self.origin.unwrap_or(self.id)
+    }
+
     /// Returns the serial number that the guest sees: the start of the UUID, cut to virtio's 20 characters.
     pub fn serial(&self) -> String {
         self.id.simple().to_string().chars().take(20).collect()

@@ -106,6 +106,11 @@ impl Offsite {
         self.histories.get(&instance)?.uploaded_ms.values().copied().max()
     }
 
+    /// Returns the highest sequence number that a backup of an instance is known to have on a remote.
+    pub(crate) fn highest_sequence(&self, instance: Uuid) -> u64 {
+        self.uploaded_ms(instance).unwrap_or(0)
+    }
+
     pub fn proof(&self, instance: Uuid) -> Option<&Proof> {
         self.histories.get(&instance)?.proof.as_ref()
     }

@@ -168,6 +168,7 @@ fn instance(
             size_mib,
             params: Overrides::default(),
             mirrors: mirror.into_iter().collect(),
+            origin: None,
         }
     };
     let nic = Nic {
@@ -260,6 +261,7 @@ pub fn lost(name: &str) -> Cluster {
 /// An export with a disk of 128 MiB and one of 64 MiB.
 pub(crate) fn export(instance: &str, node: &str) -> Export {
     let disk = |(index, size_mib): (usize, u64)| ExportedDisk {
+        id: None,
         name: DeviceName::parse(DISK_NAMES[index]),
         slot: bus_slot(index),
         size_mib,
@@ -277,6 +279,7 @@ pub(crate) fn export(instance: &str, node: &str) -> Export {
         params: resources(512, 2),
         os: OsName::parse("debian").expect("examples use good names"),
         created_ms: 1_700_000_000_000,
+        sequence: None,
         did_shutdown: true,
         nics: None,
         tags: Tags::default(),

@@ -5,7 +5,8 @@
 //! | 1 | 5759b74 |
 //! | 2 | 8560023 |
 //! | 3 | 0.2.0, which also speaks 2: see [`crate::convert::protocol2`] |
-//! | 4 | 0.3.0 and 0.4.0, which also speak 2 and 3: nodes confirm and list what they store, and copy disks to each other |
+//! | 4 | 0.3.0, which also speaks 2 and 3: nodes confirm and list what they store, and copy disks to each other |
+//! | 5 | 0.4.0, which also speaks 2 to 4: backups have a lineage, and a remote has one writer |
 //!
 //! Raise `newest` when the other side must understand a change to act correctly, and `oldest` only when the code for an older
 //! protocol is removed. A field that may be ignored needs neither.
@@ -16,7 +17,7 @@ use tonic::{Status, metadata::MetadataValue};
 use crate::v1::ProtocolRange;
 
 /// The protocols that this release speaks.
-pub const PROTOCOLS: ProtocolRange = ProtocolRange { oldest: 2, newest: 4 };
+pub const PROTOCOLS: ProtocolRange = ProtocolRange { oldest: 2, newest: 5 };
 /// The protocol of release 8560023, which does not report it.
 const UNREPORTED: ProtocolRange = ProtocolRange { oldest: 2, newest: 2 };
 /// Metadata key of a node's refusal of a master whose protocol it does not speak.

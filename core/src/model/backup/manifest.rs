@@ -1,4 +1,5 @@
-//! The manifest of an export, in JSON: version 1 for a plain export, and version 2 for a generation.
+//! The manifest of an export, in JSON. Version 3 adds a sequence number and the disks' UUIDs to version 1, that of a plain
+//! export, and to version 2, that of a generation.
 //!
 //! An import from a path takes its configuration from here, so [`parse`] trusts nothing. `docs/backup-format.md` has the keys.
 
@@ -22,6 +23,7 @@ use crate::{
 pub const BYTES_MAX: usize = 1024 * 1024;
 const PLAIN: u32 = 1;
 const GENERATION: u32 = 2;
+pub const VERSION: u32 = 3;
 const ERROR_CHARS_MAX: usize = 400;
 
 /// The manifest's keys, in order. Releases before 0.2.0 wrote none of the optional ones.
@@ -43,6 +45,8 @@ struct Manifest {
     #[serde(default)]
     tags: Tags,
     created_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sequence: Option<u64>,
     did_shutdown: bool,
     disks: Vec<DiskEntry>,
     nics: Option<Vec<NicEntry>>,
@@ -62,6 +66,8 @@ struct Manifest {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct DiskEntry {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    uuid: Option<Uuid>,
     /// The disk's name, or its index.
     name: String,
     image: String,
@@ -82,9 +88,18 @@ struct NicEntry {
     parameters: Overrides<NicParams>,
 }
 
+fn version_of(sequence: Option<u64>, generation: Option<u32>) -> u32 {
+    match (sequence, generation) {
+        (Some(_), _) => VERSION,
+        (None, Some(_)) => GENERATION,
+        (None, None) => PLAIN,
+    }
+}
+
 /// Writes the manifest of an instance's export.
 pub fn write(export: &Export, instance: &Instance) -> String {
     let disks = export.disks.iter().enumerate().map(|(index, disk)| DiskEntry {
+        uuid: disk.id,
         name: disk.name.as_ref().map_or_else(|| index.to_string(), ToString::to_string),
         image: export.image_file(index),
         size_mib: disk.size_mib,
@@ -108,7 +123,7 @@ pub fn write(export: &Export, instance: &Instance) -> String {
     }
     let be: BeParams = resolve(&[&export.params.be]);
     let manifest = Manifest {
-        version: if export.generation.is_some() { GENERATION } else { PLAIN },
+        version: version_of(export.sequence, export.number()),
         export: export.uuid,
         instance: instance.name.clone(),
         instance_uuid: instance.uuid,
@@ -121,6 +136,7 @@ pub fn write(export: &Export, instance: &Instance) -> String {
         network: nics.first().and_then(|nic| nic.network.clone()),
         tags: export.tags.clone(),
         created_ms: export.created_ms,
+        sequence: export.sequence,
         did_shutdown: export.did_shutdown,
         disks: disks.collect(),
         nics: Some(nics),
@@ -144,13 +160,13 @@ pub fn parse(text: &str, node: &NodeName, path: &str) -> Result<Export, String> 
     }
     let parsed = || -> Result<Export, Box<dyn Error>> {
         let Version { version } = serde_json::from_str(text)?;
-        if version > GENERATION {
+        if version > VERSION {
             return Err(
                 format!("it has format version {version}: use the newer release that wrote it").into()
             );
         }
         let mut manifest: Manifest = serde_json::from_str(text)?;
-        if version != if manifest.generation.is_some() { GENERATION } else { PLAIN } {
+        if version != version_of(manifest.sequence, manifest.generation) {
             return Err(format!("it does not have the keys of version {version}").into());
         }
         let images = Vec::from_iter(manifest.disks.iter_mut().map(|disk| std::mem::take(&mut disk.image)));
@@ -174,7 +190,13 @@ impl Manifest {
             }
             let slot =
                 slot(&entry.slot.unwrap_or_else(|| format!("bus:{}", usize::from(BUS_SLOT_FIRST) + index)))?;
-            Ok(ExportedDisk { name, slot, size_mib: entry.size_mib, params: entry.parameters })
+            Ok(ExportedDisk {
+                id: entry.uuid,
+                name,
+                slot,
+                size_mib: entry.size_mib,
+                params: entry.parameters,
+            })
         };
         let nic = |entry: NicEntry| {
             let (ip, network) =
@@ -207,6 +229,7 @@ impl Manifest {
             params,
             os: self.os,
             created_ms: self.created_ms,
+            sequence: self.sequence,
             did_shutdown: self.did_shutdown,
             nics: self.nics.map(|nics| nics.into_iter().map(nic).collect()).transpose()?,
             tags: self.tags,
@@ -247,6 +270,10 @@ fn check_devices(export: &Export, images: &[String]) -> Result<(), String> {
     let mut slots = data.iter().map(|disk| disk.slot).chain(nics.iter().map(|nic| nic.slot)).chain(implied);
     if let Some(slot) = slots.find(|slot| !taken.insert(*slot)) {
         return Err(format!("a device has the slot {slot}, which is taken or reserved"));
+    }
+    let mut ids = BTreeSet::new();
+    if let Some(id) = disks.iter().filter_map(|disk| disk.id).find(|id| !ids.insert(*id)) {
+        return Err(format!("two disks have the UUID {id}"));
     }
     for (index, (disk, image)) in disks.iter().zip(images).enumerate() {
         if *image != export.image_file(index) {

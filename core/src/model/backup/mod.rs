@@ -8,7 +8,7 @@ mod schedule;
 
 pub use self::{
     generation::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation},
-    ownership::{ExportChange, sort_by_age},
+    ownership::ExportChange,
     record::Record,
     schedule::{BackupSchedule, BackupSchedules, Drills, TimeOfDay},
 };

@@ -1,11 +1,10 @@
 //! Decides which backups belong to an instance. Names are reused, so retention, chains and schedules go by UUID.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
+    catalogue::sort_by_age,
     model::{Cluster, Export, Instance},
     names::{InstanceName, NodeName},
 };
@@ -39,16 +38,6 @@ impl Export {
             ExportChange::Missing(is_missing) => self.is_missing = is_missing,
         }
     }
-}
-
-/// Sorts exports from the oldest, and keeps those of a directory together.
-///
-/// Within a directory the numbers decide, because a clock can be set back. They cannot order directories: release 0.2.0
-/// started again at 1 after a rename.
-pub fn sort_by_age(exports: &mut [&Export]) {
-    exports.sort_by_key(|it| (it.number(), it.created_ms));
-    let last_ms: BTreeMap<Uuid, u64> = exports.iter().map(|it| (it.directory(), it.created_ms)).collect();
-    exports.sort_by_key(|it| (last_ms[&it.directory()], it.directory()));
 }
 
 impl Cluster {

@@ -6,7 +6,8 @@ use uuid::Uuid;
 
 use crate::{
     calls::{BackupCall, BackupImage, Image},
-    model::{Cluster, Disk, Instance, backup::sort_by_age},
+    catalogue::sort_by_age,
+    model::{Cluster, Disk, Instance},
     ops::{Plan, plan_parts},
 };
 

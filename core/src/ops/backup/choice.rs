@@ -4,8 +4,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
+    catalogue::sort_by_age,
     locks::Locks,
-    model::{Cluster, Export, backup::sort_by_age},
+    model::{Cluster, Export},
     names::{InstanceName, NodeName, RemoteName},
     ops::{ImportSource, Inquiry, Refusal, lookup},
 };

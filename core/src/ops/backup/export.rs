@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{capture, deletion, generation, owners};
 use crate::{
     calls::{Call, Image, NodeCall},
+    catalogue::next_sequence,
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
@@ -61,6 +62,9 @@ pub struct ExportContext {
     /// The primary or the backup node, if its release continues a chain only while all disks keep their sizes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub old_node: Option<NodeName>,
+    /// Whether the backup node may be older than 0.4.0, and so would refuse the present manifest.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub needs_old_manifest: bool,
 }
 
 impl ExportContext {
@@ -87,6 +91,16 @@ impl BackupExport {
 
     pub(super) fn is_incremental(&self) -> bool {
         self.incremental || self.schedule.is_some() || self.remote.is_some()
+    }
+
+    /// Returns the manifest of its export, in a version that the backup node reads.
+    pub(super) fn manifest(&self, export: &Export, instance: &Instance) -> String {
+        let mut export = export.clone();
+        if self.context.needs_old_manifest {
+            export.sequence = None;
+            export.disks.iter_mut().for_each(|disk| disk.id = None);
+        }
+        manifest::write(&export, instance)
     }
 
     fn stops(&self, instance: &Instance) -> bool {
@@ -142,6 +156,7 @@ pub(crate) fn exported_nics(cluster: &Cluster, instance: &Instance) -> Vec<Expor
 
 pub(crate) fn exported_disks(instance: &Instance) -> Vec<ExportedDisk> {
     let disks = instance.disks.iter().map(|disk| ExportedDisk {
+        id: Some(disk.identity()),
         name: disk.name.clone(),
         slot: disk.slot,
         size_mib: disk.size_mib,
@@ -241,6 +256,7 @@ impl Operation for BackupExport {
             params: exported_params(given.cluster, instance)?,
             os: instance.os.clone(),
             created_ms: given.context.now_ms,
+            sequence: Some(next_sequence(given.cluster, instance, given.context.now_ms)),
             did_shutdown: !instance.up || self.stops(instance),
             nics: Some(exported_nics(given.cluster, instance)),
             tags: instance.tags.clone(),
@@ -305,7 +321,7 @@ impl Operation for BackupExport {
             false => self.plan_read(plan, given, instance, copy_all),
         };
         let publish =
-            NodeCall::ExportPublish { export: export.uuid, manifest: manifest::write(export, instance) };
+            NodeCall::ExportPublish { export: export.uuid, manifest: self.manifest(export, instance) };
         plan =
             plan.step(on_target(publish), discard).edit(Edit::ExportPut { export: Box::new(export.clone()) });
         deletion::plan(plan, older)

@@ -12,7 +12,7 @@ use crate::{
     edit::Edit,
     model::{
         Cluster, Disk, Export, ExportedDisk, Instance,
-        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention, manifest},
+        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention},
     },
     names::GenerationName,
     ops::{BackupUpload, CheckInput, Plan, Refusal, lookup, plan_parts},
@@ -234,7 +234,7 @@ pub(super) fn plan(
     let publish = BackupCall::Publish {
         directory,
         name: name.clone(),
-        manifest: manifest::write(export, instance),
+        manifest: op.manifest(export, instance),
         kept: kept(op, given.cluster, checked),
     };
     plan = plan_upload(plan.harmless(plan_parts::backup(&op.node, publish)), op, checked);

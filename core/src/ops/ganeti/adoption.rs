@@ -139,6 +139,7 @@ fn add_disk(
         drbd_minor: disk.drbd.as_ref().map(|it| it.minor),
     });
     instance.disks.push(Disk {
+        origin: None,
         id: disk.id,
         name: disk.name.clone(),
         slot,

@@ -209,6 +209,7 @@ fn describe(cluster: &Cluster, instance: &Instance, snapshot: Option<&Snapshot>)
         path: String::new(),
         disks: exported_disks(&then),
         created_ms: then.created_ms,
+        sequence: None,
         did_shutdown: false,
         nics: Some(nics),
         generation: None,

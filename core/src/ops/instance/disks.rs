@@ -86,6 +86,7 @@ impl Draft<'_> {
             size_mib,
             params: Overrides::default(),
             mirrors: Vec::new(),
+            origin: self.cluster.instances.contains_key(&self.instance.name).then_some(id),
         };
         self.instance.disks.insert(index, disk);
         self.instance.disks[index].volume =

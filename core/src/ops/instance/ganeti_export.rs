@@ -156,6 +156,7 @@ impl Translation<'_> {
             uuid: Uuid::nil(),
             owner: None,
             is_missing: false,
+            sequence: None,
             // An appliance may have any name, and the request has the one that counts.
             instance: instance.required("name", "a name", |name| {
                 Some(InstanceName::parse(name).unwrap_or_else(|_| self.op.name.clone()))
@@ -324,6 +325,7 @@ fn disk(instance: &Section, index: u8, slot: Slot) -> Result<(ExportedDisk, Dump
     let key = |name: &str| format!("disk{index}_{name}");
     let size = |text: &str| parsed(text).filter(|mib| (1..=DISK_MIB_MAX).contains(mib));
     let disk = ExportedDisk {
+        id: None,
         name: instance.optional(&key("name"), "a device name", DeviceName::parse)?,
         slot,
         size_mib: instance.required(&key("size"), &format!("1 to {DISK_MIB_MAX} MiB"), size)?,

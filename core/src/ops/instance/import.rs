@@ -385,6 +385,7 @@ pub(super) fn restore_disks(
         };
         draft.add_disk(None, &settings, state)?;
         draft.instance.disks[index].slot = saved.slot;
+        draft.instance.disks[index].origin = saved.id;
     }
     Ok(())
 }

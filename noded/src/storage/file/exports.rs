@@ -23,7 +23,7 @@ use crate::{
 /// The file that describes an export.
 pub(crate) const MANIFEST: &str = "manifest.json";
 /// The master writes the manifest. Its version covers the whole export.
-const MANIFEST_FORMAT: JsonFormat = JsonFormat { version: 1 };
+const MANIFEST_FORMAT: JsonFormat = JsonFormat { version: muster_core::model::backup::manifest::VERSION };
 /// Ends the name of an export that is not whole.
 const STAGING: &str = ".staging";
 
