@@ -295,6 +295,9 @@ impl Edit {
                 }
             }
             Edit::ExportPut { export } => fill_export(export, outputs),
+            Edit::Offsite { change: OffsiteChange::TakenOver { sequence, .. } } => {
+                *sequence = outputs.iter().map(|output| output.highest_sequence).max().unwrap_or(0);
+            }
             Edit::InstancePut { instance } => {
                 for snapshot in instance.snapshots.iter_mut().filter(|it| was_frozen(it.uuid, outputs)) {
                     Arc::make_mut(snapshot).consistency = Consistency::Frozen;
@@ -546,6 +549,7 @@ fn fill_export(export: &mut Export, outputs: &[Output]) {
     if let Some(path) = outputs.iter().find_map(|output| output.path.clone()) {
         export.path = path;
     }
+    export.settle_blank_disks(outputs);
     if let Some(generation) = &mut export.generation {
         generation.is_incremental = outputs.iter().any(|output| output.continues_chain);
         generation.stored_bytes = outputs.iter().find_map(|output| output.stored_bytes).unwrap_or(0);

@@ -101,7 +101,7 @@ codes! {
         "Check the node's pools: restore what is missing, or make room.";
     NodeEpoch = "ENODEEPOCH", "Node obeys a newer master",
         "Find the current master with gnt-cluster getmaster on that node.";
-    NodeExport = "ENODEEXPORT", "Missing or unlisted backups",
+    NodeExport = "ENODEEXPORT", "Missing, damaged or unlisted backups",
         "Check that the node's export directory is mounted, then run gnt-cluster reconcile.";
     NodeFilter = "ENODEFILTER", "Spoof filter not restored",
         "Install or repair nftables on the node, or migrate its instances away.";

@@ -126,7 +126,8 @@ fn dispatch(
         NodeCall::ExportPublish { export, manifest } => {
             let path =
                 on.exports.publish(*export, manifest, tell, cancel).map_err(|error| error_chain(&error))?;
-            Ok(Output { path: Some(path.display().to_string()), ..Output::default() })
+            let empty_disks = backup::empty_images(&path).map_err(|error| error_chain(&error))?;
+            Ok(Output { path: Some(path.display().to_string()), empty_disks, ..Output::default() })
         }
         NodeCall::ExportRemove { export } => done(on.exports.remove(*export)),
         NodeCall::ExportCheck { export } => done(on.exports.check(*export, tell, cancel)),

@@ -6459,7 +6459,7 @@ pub struct RemoteInfo {
 /// Work that the master repeats.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OffsiteTask {
-    /// upload, drill, save-config or prune.
+    /// upload, drill, save-config, prune or check.
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
@@ -6491,6 +6491,17 @@ pub struct RemoteBackups {
     /// The number of snapshots in a format that this release cannot read.
     #[prost(uint64, tag = "2")]
     pub unknown: u64,
+    /// The number of the remote's snapshots that restic could not read. Any of them may be a backup.
+    #[prost(uint64, tag = "3")]
+    pub unreadable: u64,
+    /// The backups that have a record but no data, and those that have data but no record.
+    #[prost(message, repeated, tag = "4")]
+    pub broken: ::prost::alloc::vec::Vec<BackupLabel>,
+    #[prost(message, repeated, tag = "5")]
+    pub unrecorded: ::prost::alloc::vec::Vec<BackupLabel>,
+    /// The ID of the newest take-over.
+    #[prost(string, optional, tag = "6")]
+    pub claim: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoteBackup {
@@ -6502,6 +6513,9 @@ pub struct RemoteBackup {
     /// restic's snapshot with the disks; unset for a configuration.
     #[prost(string, optional, tag = "3")]
     pub data: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether its writer had lost the remote to a take-over.
+    #[prost(bool, tag = "4")]
+    pub is_superseded: bool,
 }
 /// The description of a backup. For a configuration, owner and name are those of the cluster.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6522,6 +6536,17 @@ pub struct BackupLabel {
     pub created_ms: u64,
     #[prost(uint64, tag = "8")]
     pub size_mib: u64,
+    /// Orders the backups of one owner. Release 0.3.0 wrote none.
+    #[prost(uint64, optional, tag = "9")]
+    pub sequence: ::core::option::Option<u64>,
+    /// The ID of the take-over under which it was written.
+    #[prost(string, optional, tag = "10")]
+    pub claim: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in ExportInfo. Empty for sound.
+    #[prost(string, tag = "11")]
+    pub state: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "12")]
+    pub project_name: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoteSecrets {
@@ -6620,6 +6645,9 @@ pub struct RemoteCheck {
     pub name: ::prost::alloc::string::String,
     #[prost(bool, tag = "2")]
     pub read_data: bool,
+    /// Forgets the recorded uploads that the remote has lost, instead of failing.
+    #[prost(bool, tag = "3")]
+    pub accept_loss: bool,
 }
 /// OP_BACKUP_REMOTE_PRUNE
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6636,7 +6664,7 @@ pub struct RemoteSave {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
 }
-/// One backup of an instance, by default its newest generation on any node.
+/// One backup of an instance, by default its newest one on any node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupChoice {
     #[prost(string, optional, tag = "1")]
@@ -7149,17 +7177,52 @@ pub struct Segments {
     #[prost(string, tag = "2")]
     pub sha256: ::prost::alloc::string::String,
 }
+/// The newest backup of an instance, or of the configuration, that the cluster has recorded as uploaded.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordedUpload {
+    #[prost(string, tag = "1")]
+    pub owner: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub generation: u32,
+    #[prost(uint64, tag = "3")]
+    pub created_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub sequence: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RemoteTakeOver {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub claim: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub is_reversal: bool,
+    #[prost(string, optional, tag = "4")]
+    pub last_claim: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "5")]
+    pub restored: ::prost::alloc::vec::Vec<RecordedUpload>,
+    #[prost(uint64, tag = "6")]
+    pub now_ms: u64,
+}
+/// Take-overs, claims, recorded uploads and verified uploads need protocol 5.
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemoteTask {
-    #[prost(oneof = "remote_task::Task", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "remote_task::Task", tags = "1, 2, 3, 4, 5, 6")]
     pub task: ::core::option::Option<remote_task::Task>,
 }
 /// Nested message and enum types in `RemoteTask`.
 pub mod remote_task {
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct Open {
         #[prost(bool, tag = "1")]
         pub creates: bool,
+        #[prost(message, repeated, tag = "2")]
+        pub uploads: ::prost::alloc::vec::Vec<super::RecordedUpload>,
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct TakeOver {
+        #[prost(message, optional, tag = "1")]
+        pub request: ::core::option::Option<super::RemoteTakeOver>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Upload {
@@ -7169,6 +7232,8 @@ pub mod remote_task {
         pub name: ::prost::alloc::string::String,
         #[prost(message, optional, tag = "3")]
         pub label: ::core::option::Option<super::BackupLabel>,
+        #[prost(bool, tag = "4")]
+        pub verifies: bool,
     }
     /// Uploads the archive of StageConfiguration.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7176,12 +7241,16 @@ pub mod remote_task {
         #[prost(message, optional, tag = "1")]
         pub label: ::core::option::Option<super::BackupLabel>,
     }
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct Check {
         #[prost(bool, tag = "1")]
         pub reads_data: bool,
+        #[prost(message, repeated, tag = "2")]
+        pub uploads: ::prost::alloc::vec::Vec<super::RecordedUpload>,
+        #[prost(bool, tag = "3")]
+        pub accepts_loss: bool,
     }
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct Prune {
         #[prost(string, tag = "1")]
         pub cluster: ::prost::alloc::string::String,
@@ -7191,8 +7260,12 @@ pub mod remote_task {
         pub forget: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
         #[prost(uint64, tag = "4")]
         pub now_ms: u64,
+        #[prost(string, optional, tag = "5")]
+        pub claim: ::core::option::Option<::prost::alloc::string::String>,
+        #[prost(message, repeated, tag = "6")]
+        pub uploads: ::prost::alloc::vec::Vec<super::RecordedUpload>,
     }
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Task {
         #[prost(message, tag = "1")]
         Open(Open),
@@ -7204,6 +7277,8 @@ pub mod remote_task {
         Check(Check),
         #[prost(message, tag = "5")]
         Prune(Prune),
+        #[prost(message, tag = "6")]
+        TakeOver(TakeOver),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7218,6 +7293,12 @@ pub struct QueryRemoteRequest {
     /// Reads the record in this snapshot instead.
     #[prost(string, optional, tag = "4")]
     pub record: ::core::option::Option<::prost::alloc::string::String>,
+    /// Also lists the other backups of their owners.
+    #[prost(bool, tag = "5")]
+    pub follows_owners: bool,
+    /// Lists only the newest backup of each owner.
+    #[prost(bool, tag = "6")]
+    pub newest_only: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct QueryRemoteResponse {
@@ -7667,7 +7748,7 @@ pub mod backup_call {
         pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     }
     /// Runs restic.
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct Remote {
         #[prost(message, optional, tag = "1")]
         pub remote: ::core::option::Option<super::RemoteAccess>,
@@ -13863,6 +13944,15 @@ pub struct Output {
     /// MigrateFinish, GuestResume: this node's part of a migration's pause.
     #[prost(uint64, optional, tag = "15")]
     pub paused_ms: ::core::option::Option<u64>,
+    /// Publish, ExportPublish: the positions of the disks that have only zeros.
+    #[prost(uint32, repeated, tag = "21")]
+    pub empty_disks: ::prost::alloc::vec::Vec<u32>,
+    /// The owners whose recorded upload a remote no longer has, by the admin's choice.
+    #[prost(string, repeated, tag = "22")]
+    pub dropped_uploads: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// TakeOver: the highest sequence number among the cluster's backups.
+    #[prost(uint64, tag = "23")]
+    pub highest_sequence: u64,
 }
 /// What a guest was started with.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17156,6 +17246,12 @@ pub struct ExportInfo {
     pub missing: bool,
     #[prost(string, tag = "13")]
     pub project: ::prost::alloc::string::String,
+    /// Orders the backups of one owner, whatever the clocks said; with the generation's number for equal ones. 0 before 0.4.0.
+    #[prost(uint64, tag = "14")]
+    pub sequence: u64,
+    /// sound, partly-blank, blank, damaged or missing; empty before 0.4.0. A blank disk had been recreated, and was still empty.
+    #[prost(string, tag = "15")]
+    pub state: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListNodeHooksRequest {

@@ -80,6 +80,9 @@ pub(crate) enum RemoteVerb {
         /// Also download and verify all data
         #[arg(long)]
         read_data: bool,
+        /// Stop expecting the uploaded backups that the remote has lost
+        #[arg(long)]
+        accept_loss: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -60,7 +60,14 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: RemoteVerb) -> Resul
             if listed.unknown > 0 {
                 note(&format!("Snapshots of a newer release are left out: {}", listed.unknown));
             }
-            return print(&selection.render(&listed.backups)?);
+            print(&selection.render(&listed.backups)?)?;
+            if listed.unreadable > 0 {
+                return Err(Failure::Refused(format!(
+                    "the list is incomplete, because {} of the snapshots cannot be read: see gnt-backup remote check {name}",
+                    listed.unreadable
+                )));
+            }
+            return Ok(());
         }
         RemoteVerb::Add { name, location, new_key, flags, operation } => {
             let secrets = remote_secrets::for_new(flags, &parse(location)?, new_key.as_deref(), operation)?;
@@ -99,7 +106,7 @@ pub(super) fn asked(verb: RemoteVerb, secrets_id: Option<Uuid>) -> Result<Option
         }
         RemoteVerb::TakeOver { name, force, operation } => {
             let question = format!(
-                "This cluster will upload to and prune remote {name}. If it was restored, the original must be gone."
+                "This cluster will upload to and prune remote {name}. Any other copy of this cluster then only reads it."
             );
             let settings = RemoteSettings { read_only: Some(false), ..RemoteSettings::default() };
             OperationBatch::one(RemoteModify { name, settings }, operation).after(question, force)
@@ -110,8 +117,8 @@ pub(super) fn asked(verb: RemoteVerb, secrets_id: Option<Uuid>) -> Result<Option
             );
             OperationBatch::one(RemoteRemove { name }, operation).after(question, force)
         }
-        RemoteVerb::Check { name, read_data, operation } => {
-            OperationBatch::one(RemoteCheck { name, read_data }, operation)
+        RemoteVerb::Check { name, read_data, accept_loss, operation } => {
+            OperationBatch::one(RemoteCheck { name, read_data, accept_loss }, operation)
         }
         RemoteVerb::Prune { name, forget, force, operation } => {
             let (question, force) =

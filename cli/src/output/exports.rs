@@ -24,6 +24,7 @@ pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
         .about(Kind::Host, "Name of the exported instance"),
     field("size", "Size", |export: &ExportInfo| Value::Size(export.size_mib))
         .about(Kind::Size, "Total size of its disks"),
+    field("state", "State", |export: &ExportInfo| Value::text(&export.state)),
     field("ctime", "CTime", |export: &ExportInfo| Value::Time(export.created_ms))
         .about(Kind::Time, "Time of the export"),
     field("shutdown", "Shutdown", |export: &ExportInfo| Value::Bool(export.did_shutdown))

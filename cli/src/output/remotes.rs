@@ -55,6 +55,11 @@ pub(crate) const BACKUP_FIELDS: &[Field<RemoteBackup>] = &[
         Value::optional(it.data.as_ref().map(|_| label(it).size_mib), Value::Size)
     }),
     field("id", "ID", |it: &RemoteBackup| Value::Text(label(it).id)),
+    field("state", "State", |it: &RemoteBackup| match label(it).state {
+        _ if it.is_superseded => Value::text("superseded"),
+        state if state.is_empty() => Value::text("sound"),
+        state => Value::Text(state),
+    }),
     field("owner_uuid", "Owner_UUID", |it: &RemoteBackup| Value::Text(label(it).owner)),
     field("cluster_uuid", "Cluster_UUID", |it: &RemoteBackup| Value::Text(label(it).cluster)),
     field("snapshot", "Snapshot", |it: &RemoteBackup| Value::text(&it.snapshot)),

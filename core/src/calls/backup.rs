@@ -104,7 +104,11 @@ impl BackupCall {
             BackupCall::Prune { directory, names } => generations("prune", directory, names).destructive(),
             BackupCall::Verify { directory, names } => generations("verify", directory, names).copying(true),
             BackupCall::Remote { remote, task } => {
-                Description::new(task.text(&remote.name)).copying(true).needs(4, Feature::OFFSITE)
+                let described = Description::new(task.text(&remote.name)).copying(true);
+                match task.needs_protocol_5() {
+                    true => described.needs(5, Feature::LINEAGE),
+                    false => described.needs(4, Feature::OFFSITE),
+                }
             }
             BackupCall::DropLogs { instance } => Description::new(format!("clear the logs of {instance}"))
                 .about(*instance)

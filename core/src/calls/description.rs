@@ -37,6 +37,7 @@ impl Feature {
     pub const GANETI: &str = "imports from Ganeti";
     pub const IMAGES: &str = "uploaded images";
     pub const OFFSITE: &str = "remotes or restore drills";
+    pub const LINEAGE: &str = "the safeguards for checks, pruning and take-overs of remotes";
 }
 
 /// The properties of a node call.

@@ -267,6 +267,15 @@ pub struct Output {
     /// Whether a generation that retention would keep is missing or damaged, so that none may be pruned.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kept_is_damaged: bool,
+    /// The positions of the disks of a published backup that have only zeros.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub empty_disks: Vec<u32>,
+    /// The owners whose recorded upload a remote no longer has, by the admin's choice.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dropped_uploads: Vec<Uuid>,
+    /// The highest sequence number among the cluster's backups on a remote that it has taken over.
+    #[serde(default)]
+    pub highest_sequence: u64,
     /// The space that a published generation takes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored_bytes: Option<u64>,

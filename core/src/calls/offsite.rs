@@ -5,9 +5,10 @@ use uuid::Uuid;
 
 use super::{BackupCall, BackupImage, Call, Image, MasterCall, NodeCall};
 use crate::{
+    catalogue::State,
     hooks::{DRILL_DIRECTORY, Env},
     names::{GenerationName, NodeName, RemoteName},
-    offsite::{Label, RemoteAccess},
+    offsite::{Label, RemoteAccess, TakeOver, Upload},
     retention::Retention,
 };
 
@@ -18,11 +19,20 @@ pub enum RemoteTask {
     /// Tests the key and the credentials.
     Open {
         creates: bool,
+        /// What the repository must have, to be the same as before.
+        #[serde(default)]
+        uploads: Vec<Upload>,
+    },
+    TakeOver {
+        request: TakeOver,
     },
     Upload {
         directory: Uuid,
         name: GenerationName,
         label: Label,
+        /// Set while the remote is damaged. The upload then relies on no earlier one, and reads its result back.
+        #[serde(default)]
+        verifies: bool,
     },
     /// Uploads the archive of [`OffsiteCall::SendConfiguration`].
     SaveConfiguration {
@@ -30,6 +40,11 @@ pub enum RemoteTask {
     },
     Check {
         reads_data: bool,
+        #[serde(default)]
+        uploads: Vec<Upload>,
+        /// Reports those that the remote lacks in the output, instead of failing.
+        #[serde(default)]
+        accepts_loss: bool,
     },
     /// Deletes the backups in `forget`, or if there are none, those of this cluster that have expired.
     Prune {
@@ -37,14 +52,40 @@ pub enum RemoteTask {
         retention: Retention,
         forget: Vec<Uuid>,
         now_ms: u64,
+        #[serde(default)]
+        claim: Option<Uuid>,
+        #[serde(default)]
+        uploads: Vec<Upload>,
     },
 }
 
 impl RemoteTask {
+    /// Returns the claim under which it writes.
+    pub fn claim(&self) -> Option<Uuid> {
+        match self {
+            RemoteTask::Upload { label, .. } | RemoteTask::SaveConfiguration { label } => label.claim,
+            RemoteTask::Prune { claim, .. } => *claim,
+            RemoteTask::Open { .. } | RemoteTask::TakeOver { .. } | RemoteTask::Check { .. } => None,
+        }
+    }
+
+    /// Whether a node of release 0.3.0 would skip a part of it on which the safety of backups depends.
+    pub(super) fn needs_protocol_5(&self) -> bool {
+        match self {
+            RemoteTask::Open { uploads, .. } => !uploads.is_empty(),
+            RemoteTask::Upload { label, verifies, .. } => {
+                *verifies || label.claim.is_some() || label.state != State::Sound
+            }
+            RemoteTask::SaveConfiguration { label } => label.claim.is_some(),
+            RemoteTask::TakeOver { .. } | RemoteTask::Check { .. } | RemoteTask::Prune { .. } => true,
+        }
+    }
+
     pub(super) fn text(&self, remote: &RemoteName) -> String {
         match self {
-            RemoteTask::Open { creates: true } => format!("create remote {remote}"),
-            RemoteTask::Open { creates: false } => format!("open remote {remote}"),
+            RemoteTask::Open { creates: true, .. } => format!("create remote {remote}"),
+            RemoteTask::Open { creates: false, .. } => format!("open remote {remote}"),
+            RemoteTask::TakeOver { .. } => format!("take remote {remote} over"),
             RemoteTask::Upload { label, .. } => {
                 format!("upload generation {} to remote {remote}", label.generation)
             }
@@ -81,6 +122,20 @@ impl OffsiteCall {
 
 impl Call {
     /// Returns the remote that it uses, and its task unless it reads a disk.
+    pub fn remote(&self) -> Option<(&RemoteAccess, Option<&RemoteTask>)> {
+        match self {
+            Call::Node(_, NodeCall::Backup(BackupCall::Remote { remote, task })) => {
+                Some((remote, Some(task)))
+            }
+            Call::Master(MasterCall::CopyImage {
+                from: Image::Backup(BackupImage::Remote { remote, .. }),
+                ..
+            }) => Some((remote, None)),
+            Call::Node(..) | Call::Master(_) => None,
+        }
+    }
+
+    /// Returns the same, for adding the remote's secrets.
     pub fn remote_mut(&mut self) -> Option<(&mut RemoteAccess, Option<&RemoteTask>)> {
         match self {
             Call::Node(_, NodeCall::Backup(BackupCall::Remote { remote, task })) => {

@@ -79,6 +79,9 @@ impl Engine {
         self.check_emptying(id, &prepared.plan)?;
         self.check_quota(id, &prepared.plan)?;
         prepared.plan.warnings.extend(self.check_room(id, &prepared)?);
+        for note in &prepared.plan.notes {
+            self.job_mut(id).log_once(now.wall_ms, Level::Info, note.clone());
+        }
         for warning in &prepared.plan.warnings {
             self.job_mut(id).log_once(now.wall_ms, Level::Warning, warning.clone());
         }

@@ -101,6 +101,7 @@ impl Job {
 impl Engine {
     /// The job has done what it will do: its locks are free, and who hears of every end is told.
     pub(super) fn finish(&mut self, id: u64, outcome: Outcome, now: Now) {
+        self.record_failure(id, &outcome, now);
         self.locks.release(id);
         self.filtering.forget(&self.jobs[&id].submission);
         self.awaited.remove(&id);

@@ -1,9 +1,17 @@
-//! Applies what the nodes know about exports and the configuration does not.
+//! Commits what the nodes and the ends of jobs show about backups.
 
 use uuid::Uuid;
 
-use super::Engine;
-use crate::{calls::Output, edit::Edit, model::backup::ExportChange, ops::Plan};
+use super::{Engine, Now, Outcome, Stage};
+use crate::{
+    catalogue::{
+        self,
+        evidence::{self, FailedJob},
+    },
+    edit::Edit,
+    model::backup::ExportChange,
+    offsite::OffsiteChange,
+};
 
 impl Engine {
     /// Commits without a job. No job overwrites these changes, because none rewrites the record of an existing export.
@@ -14,11 +22,56 @@ impl Engine {
             );
         }
     }
-}
 
-/// Takes the pruning out of a plan that is about to commit, if the node lacks a generation that was to be kept.
-pub(super) fn skip_unsafe_pruning(plan: &mut Plan, outputs: &[Output]) {
-    if outputs.iter().any(|output| output.kept_is_damaged) {
-        plan.skip_pruning();
+    /// Commits what a listing of a remote has shown.
+    pub(super) fn remote_listed(&mut self, change: OffsiteChange) {
+        if self.cluster.is_some() {
+            self.apply(vec![Edit::Offsite { change }]);
+        }
+    }
+
+    /// Returns the edits for what the steps of a job have proven, and whether it must not prune after all.
+    pub(super) fn judge_backups(&self, id: u64) -> (Vec<Edit>, bool) {
+        let job = &self.jobs[&id];
+        let (Some(cluster), (prepared, Stage::Step { outputs, .. })) = (&self.cluster, job.work()) else {
+            return (Vec::new(), false);
+        };
+        let proven = evidence::of_success(cluster, &job.submission.op, &prepared.plan, outputs);
+        (proven, catalogue::is_pruning_unsafe(cluster, &prepared.plan, outputs))
+    }
+
+    /// Commits the damage that a failed step has found, whatever becomes of its job.
+    pub(super) fn record_damage(&mut self, id: u64, index: usize, error: &str) {
+        let Some(cluster) = &self.cluster else { return };
+        let edits = evidence::of_failed_call(cluster, &self.jobs[&id].work().0.plan.steps[index].call, error);
+        if !edits.is_empty() {
+            self.apply(edits);
+        }
+    }
+
+    /// Commits the failure of the backup task that a job has attempted.
+    pub(super) fn record_failure(&mut self, id: u64, outcome: &Outcome, now: Now) {
+        let job = &self.jobs[&id];
+        let Some(cluster) = &self.cluster else { return };
+        if job.committed || job.submission.dry_run {
+            return;
+        }
+        let error = match outcome {
+            Outcome::Success => return,
+            Outcome::Canceled => "the job was canceled".to_owned(),
+            Outcome::Error(error) => error.line(),
+        };
+        let failed = FailedJob {
+            id,
+            op: &job.submission.op,
+            error: &error,
+            is_automatic: job.submission.is_automatic(),
+            is_canceled: *outcome == Outcome::Canceled,
+            has_begun: job.steps_begun > 0,
+            now_ms: now.wall_ms,
+        };
+        if let Some(edit) = evidence::of_failed_job(cluster, &failed) {
+            self.apply(vec![edit]);
+        }
     }
 }

@@ -128,6 +128,7 @@ pub struct Now {
 
 /// An event that the engine handles.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "the answers to calls are the most frequent inputs")]
 pub enum Input {
     /// An operation is asked for; the driver drew what had to be drawn.
     Submit(Box<Submission>),
@@ -167,6 +168,8 @@ pub enum Input {
     CommitsLost,
     /// The master has compared exports with the files on their node.
     ExportsChecked(Vec<(Uuid, ExportChange)>),
+    /// The listing of a remote contradicts the configuration.
+    RemoteListed(Box<crate::offsite::OffsiteChange>),
     /// The nodes agree with these parts of such a store.
     Confirmed(Unconfirmed),
     /// The job filters are replaced.
@@ -469,6 +472,7 @@ impl Engine {
             Input::ReplicasLost(losses) => self.replicas_lost(losses),
             Input::CommitsLost => self.discard_proofs(),
             Input::ExportsChecked(changes) => self.exports_checked(changes),
+            Input::RemoteListed(change) => self.remote_listed(*change),
             Input::Confirmed(parts) => self.confirmed(parts),
             Input::JobFilters(filters) => self.change_filters(filters, now),
             Input::Hosts(hosts) => self.ledger.set_hosts(hosts),

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    catalogue::evidence::error_line,
     hooks::{Objection, summaries},
     name_ranges::name_ranges,
     refusal::Cause,
@@ -77,6 +78,16 @@ impl JobError {
         JobError { kind, message: format!("{what} on {}", name_ranges(nodes)), objections, cause: None }
     }
 
+    /// Returns it in one line of limited length, for records of failures.
+    pub fn line(&self) -> String {
+        let objections = Vec::from_iter(self.objections.iter().map(Objection::line)).join("; ");
+        if objections.is_empty() {
+            error_line(&self.message)
+        } else {
+            error_line(&format!("denied by {objections}"))
+        }
+    }
+
     /// The whole of it, for people: the message, then each objection with the script's output.
     pub fn text(&self) -> String {
         let mut text = format!("{}: {}\n", self.kind.as_str(), self.message);
@@ -99,5 +110,19 @@ impl JobError {
             text.push_str("\n[cut]\n");
         }
         text
+    }
+}
+
+impl Objection {
+    /// Names the script that denied, with the first line of its output.
+    pub fn line(&self) -> String {
+        let Objection { node, script, reason } = self;
+        let Some(script) = script else {
+            return format!("the hooks on {node}: {}", reason.as_deref().unwrap_or("no reason was given"));
+        };
+        let output = [script.stderr.text(), script.stdout.text()];
+        let first = output.iter().flat_map(|text| text.lines()).find(|line| !line.trim().is_empty());
+        let words = first.map(|line| format!(": {line}")).unwrap_or_default();
+        format!("{} on {node} ({}){words}", script.name, script.outcome.text())
     }
 }

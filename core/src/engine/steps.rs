@@ -141,6 +141,7 @@ impl Engine {
             CallAnswer::Failed(why) => self.named(id, &why) + &self.remedy(&call, &why).unwrap_or_default(),
             CallAnswer::NotReached(why) => format!("node unreachable: {why}"),
         };
+        self.record_damage(id, index, &why);
         let why = format!("could not {what}: {why}");
         match kind {
             StepKind::Undoable { .. }
@@ -247,6 +248,7 @@ impl Engine {
             };
         }
         let since_ms = self.awaited.remove(&id).map_or(now.mono_ms, |awaited| awaited.since_ms);
+        let (proven, is_pruning_unsafe) = self.judge_backups(id);
         let job = self.job_mut(id);
         job.committed = true;
         job.work_ended_ms = Some(now.wall_ms);
@@ -255,8 +257,10 @@ impl Engine {
             unreachable!("job {id} commits at another stage")
         };
         let plan = &mut prepared.plan;
-        super::exports::skip_unsafe_pruning(plan, outputs);
-        let mut edits: Vec<Edit> = plan.edits.iter().cloned().chain(extra_edits).collect();
+        if is_pruning_unsafe {
+            plan.skip_pruning();
+        }
+        let mut edits: Vec<Edit> = plan.edits.iter().cloned().chain(extra_edits).chain(proven).collect();
         edits.iter_mut().for_each(|edit| edit.fill(outputs));
         plan.cleanups.iter_mut().for_each(|(call, _)| call.fill(outputs));
         let (settled, has_steps) = (plan.settled.clone(), !plan.steps.is_empty());

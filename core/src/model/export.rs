@@ -29,6 +29,9 @@ pub struct Export {
     /// Whether its node lacked its files when it was last asked.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_missing: bool,
+    /// Whether it has failed a checksum, and passed no verification since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_damaged: bool,
     /// The node that has it.
     pub node: NodeName,
     /// The directory on that node.
@@ -92,6 +95,9 @@ pub struct ExportedDisk {
     pub size_mib: u64,
     #[serde(default, skip_serializing_if = "Overrides::is_empty")]
     pub params: Overrides<DiskParams>,
+    /// Whether it had been recreated and was still empty. Until the export's commit, only the first is known.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_blank: bool,
 }
 
 /// A NIC of an exported instance.

@@ -88,6 +88,9 @@ pub struct Disk {
     /// tells it from an earlier disk in its slot even in backups without identities.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Uuid>,
+    /// Whether it has replaced a lost one. A backup that finds it empty then does not count as a good one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_recreated: bool,
 }
 
 impl Disk {

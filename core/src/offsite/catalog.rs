@@ -1,4 +1,4 @@
-//! Finds the complete backups among a repository's snapshots, and chooses those to restore or to delete.
+//! Finds the complete backups among a repository's snapshots, and orders them.
 //!
 //! The configuration has no copy of this list, so an empty cluster sees the same as the one that has uploaded them.
 
@@ -7,14 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use uuid::Uuid;
 
-use super::{Kind, Label, SnapshotId};
-use crate::{
-    retention::Retention,
-    time_zone::{DAY_MS, TimeZone},
-};
-
-/// Pruning spares the data of an unfinished upload until its generation has this age.
-const UNFINISHED_MS_MAX: u64 = 30 * DAY_MS;
+use super::{Claim, Kind, Label, SnapshotId, claim};
 
 /// A complete backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +17,70 @@ pub struct RemoteBackup {
     pub snapshot: SnapshotId,
     /// `None` for a configuration.
     pub data: Option<SnapshotId>,
+    /// Whether its writer had lost the remote to a take-over.
+    pub is_superseded: bool,
+    /// Its sequence number, which [`RemoteBackup::sort`] sets.
+    pub sequence: u64,
+}
+
+impl RemoteBackup {
+    /// Sorts backups from the oldest. One of release 0.3.0 has only its time, so the generation numbers correct that.
+    pub fn sort(backups: &mut [RemoteBackup]) {
+        let lineage = |it: &RemoteBackup| (it.label.owner, it.is_superseded);
+        backups.sort_by_key(|it| (lineage(it), it.label.generation, it.label.raw_sequence()));
+        for own in backups.chunk_by_mut(|one, other| lineage(one) == lineage(other)) {
+            let mut successor = u64::MAX;
+            for backup in own.iter_mut().rev() {
+                backup.sequence = backup.label.sequence.unwrap_or(backup.label.created_ms.min(successor));
+                successor = successor.min(backup.sequence);
+            }
+        }
+        backups.sort_by_key(|it| (it.sequence, it.label.generation, it.label.id));
+    }
+}
+
+/// A part of a remote's catalog, as a node reports it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Listing {
+    /// From the oldest.
+    pub backups: Vec<RemoteBackup>,
+    /// The backups that have a record, but no data.
+    pub broken: Vec<Label>,
+    /// Those that have data, but no record.
+    pub unrecorded: Vec<Label>,
+    /// The number of snapshots of another format.
+    pub unknown: u64,
+    /// The number of all the remote's snapshots that could not be read.
+    pub unreadable: u64,
+    /// The newest claim among those of the listed backups' clusters.
+    pub claim: Option<Uuid>,
+}
+
+/// The part of a catalog to list.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Selection {
+    /// Only the backups that have one of these tags.
+    pub tags: Vec<String>,
+    /// Also the other backups of their owners.
+    pub follows_owners: bool,
+    /// Only the newest backup of each owner.
+    pub newest_only: bool,
+}
+
+impl Selection {
+    /// Selects what a name or an ID can mean. `holder` is the instance that has the name now.
+    pub fn named(name: &str, holder: Option<Uuid>) -> Self {
+        let key = if Uuid::try_parse(name).is_ok() { "id" } else { "name" };
+        let mut tags = vec![format!("{key}={name}")];
+        tags.extend(holder.map(|uuid| format!("owner={uuid}")));
+        Selection { tags, ..Selection::default() }
+    }
+
+    fn matches(&self, label: &Label) -> bool {
+        let own =
+            [format!("id={}", label.id), format!("owner={}", label.owner), format!("name={}", label.name)];
+        self.tags.is_empty() || own.iter().any(|tag| self.tags.contains(tag))
+    }
 }
 
 /// Muster's snapshots in a repository.
@@ -33,10 +90,11 @@ pub struct Catalog {
     pub backups: Vec<RemoteBackup>,
     /// The records whose snapshot of data is gone.
     pub broken: Vec<(SnapshotId, Label)>,
-    /// The number of snapshots of another format, which are left alone.
-    pub unknown: u64,
     /// In the order of their upload.
-    data: Vec<(SnapshotId, Label)>,
+    pub(super) data: Vec<(SnapshotId, Label)>,
+    pub(super) claims: Vec<Claim>,
+    /// The tags of the snapshots of another format, which are left alone.
+    unknown: Vec<Vec<String>>,
     /// Every snapshot that restic has read, including those of other programs.
     read: BTreeSet<SnapshotId>,
 }
@@ -65,38 +123,36 @@ impl Catalog {
                     ids.insert((label.id, original.unwrap_or_else(|| id.clone())), id.clone());
                     catalog.data.push((id, label));
                 }
-                Some((Kind::Record(data), label)) => records.push((id, label, data)),
-                Some((Kind::Configuration, label)) => {
-                    catalog.backups.push(RemoteBackup { label, snapshot: id, data: None })
-                }
-                None => catalog.unknown += u64::from(tags.iter().any(|tag| tag.starts_with("muster="))),
+                Some((Kind::Record(data), label)) => match Claim::parse(&label, &tags) {
+                    Some(claim) => catalog.claims.push(claim),
+                    None => records.push((id, label, data)),
+                },
+                Some((Kind::Configuration, label)) => catalog.add(label, id, None),
+                None if tags.iter().any(|tag| tag.starts_with("muster=")) => catalog.unknown.push(tags),
+                None => {}
             }
         }
         for (snapshot, label, prefix) in records {
             let next = ids.range((label.id, prefix.clone())..).next();
             match next.filter(|((of, id), _)| *of == label.id && id.as_str().starts_with(prefix.as_str())) {
-                Some((_, data)) => {
-                    catalog.backups.push(RemoteBackup { label, snapshot, data: Some(data.clone()) })
-                }
+                Some((_, data)) => catalog.add(label, snapshot, Some(data.clone())),
                 None => catalog.broken.push((snapshot, label)),
             }
         }
-        catalog.backups.sort_by_key(|it| (it.label.created_ms, it.label.generation, it.label.id));
+        for backup in &mut catalog.backups {
+            backup.is_superseded = claim::is_superseded(&catalog.claims, &backup.label);
+        }
+        RemoteBackup::sort(&mut catalog.backups);
         Ok(catalog)
+    }
+
+    fn add(&mut self, label: Label, snapshot: SnapshotId, data: Option<SnapshotId>) {
+        self.backups.push(RemoteBackup { label, snapshot, data, is_superseded: false, sequence: 0 });
     }
 
     /// Returns those of a repository's snapshot files that this list lacks.
     pub fn unread<'a>(&self, files: &'a BTreeSet<SnapshotId>) -> Vec<&'a SnapshotId> {
         files.iter().filter(|id| !self.read.contains(id)).collect()
-    }
-
-    /// Leaves out the snapshots of other clusters.
-    #[must_use]
-    pub fn of_cluster(mut self, cluster: Uuid) -> Self {
-        self.backups.retain(|it| it.label.cluster == cluster);
-        self.broken.retain(|(_, label)| label.cluster == cluster);
-        self.data.retain(|(_, label)| label.cluster == cluster);
-        self
     }
 
     /// Returns the snapshot whose segments an upload need not read: its own checkpoint, or else the instance's last one.
@@ -105,90 +161,42 @@ impl Catalog {
         own.max_by_key(|(_, it)| it.id == new.id).map(|(id, _)| id)
     }
 
-    /// Returns the backups of one cluster that its retention does not keep.
-    pub fn expired(&self, cluster: Uuid, retention: Retention) -> BTreeSet<Uuid> {
-        let mut by_owner = BTreeMap::<_, Vec<_>>::new();
-        for RemoteBackup { label, .. } in self.backups.iter().rev().filter(|it| it.label.cluster == cluster) {
-            by_owner.entry(label.owner).or_default().push((label.id, label.created_ms));
-        }
-        let expired = by_owner.into_values().flat_map(|mut all| {
-            all.dedup();
-            let kept = retention.kept(&Vec::from_iter(all.iter().map(|it| it.1)), &TimeZone::default());
-            all.into_iter().enumerate().filter(move |(index, _)| !kept.contains(index)).map(|(_, it)| it.0)
-        });
-        expired.collect()
-    }
-
-    /// Lists the snapshots with these labels: the records, and then the data, which must be deleted in this order.
-    pub fn snapshots(&self, is_meant: impl Fn(&Label) -> bool) -> [BTreeSet<&SnapshotId>; 2] {
-        let complete = self.backups.iter().filter(|it| is_meant(&it.label)).map(|it| &it.snapshot);
-        let [broken, data] =
-            [&self.broken, &self.data].map(|all| all.iter().filter(|it| is_meant(&it.1)).map(|it| &it.0));
-        [complete.chain(broken).collect(), data.collect()]
-    }
-
-    /// Lists a cluster's checkpoints from which no upload will continue.
-    pub fn abandoned(&self, cluster: Uuid, now_ms: u64) -> Vec<&SnapshotId> {
-        let used = BTreeSet::from_iter(self.backups.iter().filter_map(|it| it.data.as_ref()));
-        let newest = BTreeMap::from_iter(self.backups.iter().map(|it| (it.label.owner, it.label.created_ms)));
-        let is_over = |it: &Label| {
-            newest.get(&it.owner) >= Some(&it.created_ms)
-                || now_ms.saturating_sub(it.created_ms) > UNFINISHED_MS_MAX
+    /// Lists a part of it, given the number of snapshots that it lacks.
+    pub fn list(&self, selection: &Selection, unreadable: usize) -> Listing {
+        let parts = self.data.iter().chain(&self.broken).map(|(_, label)| label);
+        let labels = self.backups.iter().map(|it| &it.label).chain(parts);
+        let matching = Vec::from_iter(labels.filter(|it| selection.matches(it)));
+        let owners = BTreeSet::from_iter(matching.iter().map(|it| it.owner));
+        let is_selected = |label: &Label| {
+            if selection.follows_owners { owners.contains(&label.owner) } else { selection.matches(label) }
         };
-        let unused = self.data.iter().filter(|(id, it)| it.cluster == cluster && !used.contains(id));
-        unused.filter(|(_, it)| is_over(it)).map(|(id, _)| id).collect()
-    }
-}
-
-/// A request for one backup of an instance.
-#[derive(Debug, Clone, Copy)]
-pub struct Wanted<'a> {
-    /// The name of the instance, or the ID of the backup.
-    pub name: &'a str,
-    /// The instance that has this name now.
-    pub owner: Option<Uuid>,
-    /// Whether the backups of an earlier instance with the name will do.
-    pub allows_namesake: bool,
-    pub generation: Option<u32>,
-}
-
-impl Wanted<'_> {
-    /// Lists the tags of which each candidate has one.
-    pub fn tags(&self) -> Vec<String> {
-        let key = if Uuid::try_parse(self.name).is_ok() { "id" } else { "name" };
-        self.owner
-            .iter()
-            .map(|uuid| format!("owner={uuid}"))
-            .chain([format!("{key}={}", self.name)])
-            .collect()
-    }
-
-    /// Chooses among the backups that have those tags, by default the newest.
-    ///
-    /// # Errors
-    /// If there is none, or the choice would be a guess.
-    pub fn choose(&self, mut found: Vec<RemoteBackup>) -> Result<RemoteBackup, String> {
-        let (name, is_own) = (self.name, |it: &RemoteBackup| Some(it.label.owner) == self.owner);
-        found.retain(|it| {
-            it.data.is_some() && self.generation.is_none_or(|number| it.label.generation == number)
-        });
-        if found.iter().any(is_own) {
-            found.retain(is_own);
-        }
-        let what = self.generation.map_or("backup".to_owned(), |number| format!("generation {number}"));
-        let newest = found.pop().ok_or_else(|| format!("it has no {what} of {name}"))?;
-        let is_rival = |it: &RemoteBackup| {
-            it.label.id != newest.label.id
-                && (it.label.owner != newest.label.owner || self.generation.is_some())
+        let mut backups = Vec::from_iter(self.backups.iter().filter(|it| is_selected(&it.label)).cloned());
+        let mut seen = BTreeSet::from_iter(backups.iter().map(|it| it.label.id));
+        let mut incomplete = |all: &[(SnapshotId, Label)]| {
+            let selected = all.iter().map(|(_, label)| label).filter(|it| is_selected(it));
+            let own = selected.filter(|it| !claim::is_superseded(&self.claims, it));
+            Vec::from_iter(own.filter(|it| seen.insert(it.id)).cloned())
         };
-        if found.iter().any(is_rival) {
-            Err(format!("the {what} of {name} is ambiguous: name a backup by its ID"))
-        } else if self.owner.is_some() && !is_own(&newest) && !self.allows_namesake {
-            Err(format!(
-                "its {what} of {name} belongs to another instance of that name: name a backup by its ID"
-            ))
-        } else {
-            Ok(newest)
+        let broken = incomplete(&self.broken);
+        let unrecorded = incomplete(&self.data);
+        if selection.newest_only {
+            let newest = BTreeMap::from_iter(
+                backups.drain(..).filter(|it| !it.is_superseded).map(|it| (it.label.owner, it)),
+            );
+            backups.extend(newest.into_values());
+        }
+        let is_meant = |tags: &&Vec<String>| {
+            selection.tags.is_empty() || tags.iter().any(|it| selection.tags.contains(it))
+        };
+        let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
+        let newest_claim = matching.last().and_then(|it| claim::newest(&self.claims, it.cluster));
+        Listing {
+            backups,
+            broken,
+            unrecorded,
+            unknown: count(self.unknown.iter().filter(is_meant).count()),
+            unreadable: count(unreadable),
+            claim: newest_claim.map(|it| it.id),
         }
     }
 }

@@ -3,7 +3,11 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::names::InstanceName;
+use crate::{
+    catalogue::State,
+    model::Cluster,
+    names::{InstanceName, ProjectName},
+};
 
 /// The ID of a restic snapshot. restic 0.14 reports only the first 8 digits of a new one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -55,21 +59,68 @@ pub struct Label {
     pub generation: u32,
     pub created_ms: u64,
     pub size_mib: u64,
+    /// Release 0.3.0 wrote none of the following.
+    #[serde(default)]
+    pub sequence: Option<u64>,
+    /// The claim under which it was written; `None` before the first take-over.
+    #[serde(default)]
+    pub claim: Option<Uuid>,
+    #[serde(default)]
+    pub state: State,
+    #[serde(default)]
+    pub project_name: Option<ProjectName>,
 }
 
 impl Label {
+    /// Returns a label whose other fields are empty.
+    pub fn new(cluster: Uuid, id: Uuid, owner: Uuid, name: &str) -> Self {
+        Label {
+            cluster,
+            id,
+            owner,
+            name: name.to_owned(),
+            project: None,
+            generation: 0,
+            created_ms: 0,
+            size_mib: 0,
+            sequence: None,
+            claim: None,
+            state: State::Sound,
+            project_name: None,
+        }
+    }
+
+    /// Returns its sequence number, or else its time.
+    pub fn raw_sequence(&self) -> u64 {
+        self.sequence.unwrap_or(self.created_ms)
+    }
+
+    /// Returns its project, if this cluster has it. A project of another cluster is matched by its name.
+    pub fn project_in(&self, cluster: &Cluster) -> Option<Uuid> {
+        let by_uuid = self.project.and_then(|uuid| cluster.project(uuid));
+        let name = self.project_name.as_ref().filter(|_| self.cluster != cluster.uuid);
+        by_uuid.or_else(|| cluster.project_named(name?).ok()).map(|it| it.uuid)
+    }
+
     /// Returns the value for restic's `--tag`.
     pub fn tags(&self, kind: &Kind) -> String {
-        let Label { cluster, id, owner, name, project, generation, created_ms, size_mib } = self;
+        let Label { cluster, id, owner, name, project, generation, created_ms, size_mib, .. } = self;
         let kind = match kind {
             Kind::Data => "data".to_owned(),
             Kind::Record(data) => format!("record,data={}", data.0),
             Kind::Configuration => "configuration".to_owned(),
         };
-        let project = project.map(|uuid| format!(",project={uuid}")).unwrap_or_default();
+        let optional = [
+            project.map(|uuid| format!(",project={uuid}")),
+            self.project_name.as_ref().map(|name| format!(",project_name={name}")),
+            self.sequence.map(|number| format!(",sequence={number}")),
+            self.claim.map(|id| format!(",claim={id}")),
+            (self.state != State::Sound).then(|| format!(",state={}", self.state.as_str())),
+        ];
+        let optional = String::from_iter(optional.into_iter().flatten());
         format!(
             "muster=1,kind={kind},name={name},generation={generation},id={id},owner={owner},cluster={cluster},\
-             created_ms={created_ms},size_mib={size_mib}{project}"
+             created_ms={created_ms},size_mib={size_mib}{optional}"
         )
     }
 
@@ -91,6 +142,10 @@ impl Label {
             generation: value("generation")?.parse().ok()?,
             created_ms: value("created_ms")?.parse().ok()?,
             size_mib: value("size_mib")?.parse().ok()?,
+            sequence: value("sequence").map(str::parse).transpose().ok()?,
+            claim: value("claim").map(str::parse).transpose().ok()?,
+            state: value("state").map_or(Some(State::Sound), State::parse)?,
+            project_name: value("project_name").and_then(|it| ProjectName::parse(it).ok()),
         };
         Some((kind, label))
     }

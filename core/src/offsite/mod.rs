@@ -1,17 +1,25 @@
 //! Off-site backups in restic repositories, and restore drills. `docs/backup-format.md` describes the snapshots.
 
 mod catalog;
+mod change;
+mod claim;
 mod label;
 mod location;
 mod secrets;
 mod state;
+mod task;
 #[cfg(test)]
 mod tests;
+mod writing;
 
 pub use self::{
-    catalog::{Catalog, RemoteBackup, Wanted},
+    catalog::{Catalog, Listing, RemoteBackup, Selection},
+    change::OffsiteChange,
+    claim::Claim,
     label::{Kind, Label, Segments, SnapshotId},
     location::{Backend, Location},
     secrets::Secrets,
-    state::{BackupHistory, Offsite, OffsiteChange, Proof, Remote, RemoteAccess},
+    state::{BackupHistory, Damage, Offsite, Proof, Remote, RemoteAccess, RemoteState, Upload, UploadHead},
+    task::{Failure, TaskKey, TaskKind},
+    writing::TakeOver,
 };

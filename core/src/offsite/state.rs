@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Location, Secrets};
+use super::{Failure, Location, RemoteBackup, Secrets, TaskKey};
 use crate::{
     names::{NodeName, RemoteName},
     refusal::Refusal,
@@ -36,6 +36,67 @@ pub struct Remote {
     /// When the configuration was last saved there.
     pub saved_ms: Option<u64>,
     pub pruned_ms: Option<u64>,
+    #[serde(default)]
+    pub state: RemoteState,
+}
+
+/// What jobs have found out about a remote.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RemoteState {
+    /// The claim of this cluster's last take-over.
+    pub claim: Option<Uuid>,
+    /// The highest sequence number that the remote had then.
+    pub sequence: u64,
+    /// Whether another cluster has taken it over since.
+    pub is_superseded: bool,
+    /// The last check that has passed.
+    pub checked_ms: Option<u64>,
+    pub damage: Option<Damage>,
+    pub failures: Vec<Failure>,
+}
+
+/// Evidence that a remote has lost data. It stays until a check disproves it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Damage {
+    pub error: String,
+    /// Whether only a check that reads all data would find it.
+    pub is_in_data: bool,
+}
+
+/// The newest backup of an instance, or of the configuration, that the cluster has recorded as uploaded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Upload {
+    pub owner: Uuid,
+    /// 0 for the configuration.
+    pub generation: u32,
+    pub created_ms: u64,
+    pub sequence: u64,
+}
+
+impl Upload {
+    /// Whether a backup on the remote is this one, or a successor of it.
+    pub fn is_met_by(&self, backup: &RemoteBackup) -> bool {
+        let is_successor = !backup.is_superseded && backup.sequence > self.sequence;
+        backup.label.owner == self.owner && (backup.label.created_ms == self.created_ms || is_successor)
+    }
+
+    /// Names it in a message. The master replaces the UUID with the name of the instance.
+    pub(super) fn describe(&self) -> String {
+        match self.generation {
+            0 => "the configuration".to_owned(),
+            number => format!("generation {number} of {}", self.owner),
+        }
+    }
+}
+
+/// The place in the lineage of an instance's newest upload to one remote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UploadHead {
+    pub generation: u32,
+    pub sequence: u64,
+    /// Whether the instance has been restored from the remote since its last upload.
+    pub is_restored: bool,
 }
 
 /// The part of a remote that a node needs.
@@ -75,6 +136,14 @@ pub struct BackupHistory {
     /// The highest number that was uploaded. Later generations stay above it, even if the local ones are lost.
     pub generation: u32,
     pub proof: Option<Proof>,
+    /// The rest of what is known about those uploads. Release 0.3.0 recorded only their times.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub heads: BTreeMap<Uuid, UploadHead>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failures: Vec<Failure>,
+    /// Whether its guest ran when the site was lost, and has not been started since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_start: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -94,11 +163,18 @@ impl Offsite {
     }
 
     pub fn writable(&self, name: &RemoteName) -> Result<&Remote, Refusal> {
-        Some(self.remote(name)?).filter(|it| !it.is_read_only).ok_or_else(|| {
-            Refusal::wrong_state(format!(
-                "remote {name} is read-only until you run gnt-backup remote take-over {name}"
-            ))
-        })
+        let remote = self.remote(name)?;
+        if !remote.is_read_only {
+            return Ok(remote);
+        }
+        Err(Refusal::wrong_state(if remote.state.is_superseded {
+            format!(
+                "remote {name} is read-only, because a restored copy of this cluster has taken it over. If that was a \
+                 mistake, run gnt-backup remote take-over {name}"
+            )
+        } else {
+            format!("remote {name} is read-only until you run gnt-backup remote take-over {name}")
+        }))
     }
 
     /// Returns the time of the newest generation of an instance that was uploaded to any remote.
@@ -108,69 +184,47 @@ impl Offsite {
 
     /// Returns the highest sequence number that a backup of an instance is known to have on a remote.
     pub(crate) fn highest_sequence(&self, instance: Uuid) -> u64 {
-        self.uploaded_ms(instance).unwrap_or(0)
+        let uploads = self.remotes.values().filter_map(|it| self.upload(instance, it.uuid));
+        let taken_over = self.remotes.values().map(|it| it.state.sequence);
+        uploads.map(|it| it.sequence).chain(taken_over).max().unwrap_or(0)
+    }
+
+    /// Returns the newest recorded upload of an instance to a remote.
+    pub fn upload(&self, instance: Uuid, remote: Uuid) -> Option<Upload> {
+        let history = self.histories.get(&instance)?;
+        let created_ms = *history.uploaded_ms.get(&remote)?;
+        let head = history.heads.get(&remote);
+        Some(Upload {
+            owner: instance,
+            generation: head.map_or(history.generation, |it| it.generation),
+            created_ms,
+            sequence: head.map_or(created_ms, |it| it.sequence),
+        })
+    }
+
+    /// Lists what a remote must have: the newest upload of each instance, and of the configuration of this cluster.
+    pub fn uploads(&self, cluster: Uuid, remote: &Remote) -> Vec<Upload> {
+        let saved =
+            remote.saved_ms.map(|ms| Upload { owner: cluster, generation: 0, created_ms: ms, sequence: ms });
+        self.histories
+            .keys()
+            .filter_map(|instance| self.upload(*instance, remote.uuid))
+            .chain(saved)
+            .collect()
+    }
+
+    /// Returns the last failure of a task, unless an attempt has disproved it.
+    pub fn failure(&self, task: &TaskKey) -> Option<&Failure> {
+        let of_instance = task.instance.and_then(|it| self.histories.get(&it)).map(|it| &it.failures);
+        let of_remote = task.remote.as_ref().and_then(|it| self.remotes.get(it)).map(|it| &it.state.failures);
+        of_instance.into_iter().chain(of_remote).flatten().find(|it| it.task == *task)
+    }
+
+    pub fn awaits_start(&self, instance: Uuid) -> bool {
+        self.histories.get(&instance).is_some_and(|it| it.awaits_start)
     }
 
     pub fn proof(&self, instance: Uuid) -> Option<&Proof> {
         self.histories.get(&instance)?.proof.as_ref()
-    }
-}
-
-/// An edit of [`Offsite`]. Each leaves alone what concurrent jobs may change.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum OffsiteChange {
-    RemotePut(Box<Remote>),
-    RemoteRemove(RemoteName),
-    Saved(RemoteName, u64),
-    Pruned(RemoteName, u64),
-    /// `None` forgets the uploads to that remote.
-    Uploaded {
-        instance: Uuid,
-        remote: Uuid,
-        created_ms: Option<u64>,
-        generation: u32,
-    },
-    Proven(Uuid, Proof),
-    HistoryRemove(Uuid),
-}
-
-impl OffsiteChange {
-    /// Returns the instance whose history it changes; `None` if it changes a remote.
-    pub(crate) fn instance(&self) -> Option<Uuid> {
-        match self {
-            Self::RemotePut(_) | Self::RemoteRemove(_) | Self::Saved(..) | Self::Pruned(..) => None,
-            Self::Uploaded { instance, .. } | Self::Proven(instance, _) | Self::HistoryRemove(instance) => {
-                Some(*instance)
-            }
-        }
-    }
-
-    /// Applies it. An instance that was removed during the job gets no history.
-    pub(crate) fn apply(self, offsite: &mut Offsite, exists: impl Fn(Uuid) -> bool) {
-        let (remotes, histories) = (Arc::make_mut(&mut offsite.remotes), &mut offsite.histories);
-        if let Some(instance) = self.instance().filter(|it| !histories.contains_key(it) && exists(*it)) {
-            histories.insert(instance, BackupHistory { instance, ..BackupHistory::default() });
-        }
-        match self {
-            Self::RemotePut(remote) => {
-                let Remote { saved_ms, pruned_ms, .. } = *remotes.get(&remote.name).unwrap_or(&remote);
-                remotes.insert(remote.name.clone(), Remote { saved_ms, pruned_ms, ..*remote });
-            }
-            Self::RemoteRemove(name) => drop(remotes.remove(&name)),
-            Self::Saved(name, ms) => remotes.get_mut(&name).map_or((), |it| it.saved_ms = Some(ms)),
-            Self::Pruned(name, ms) => remotes.get_mut(&name).map_or((), |it| it.pruned_ms = Some(ms)),
-            Self::Uploaded { instance, remote, created_ms, generation } => {
-                histories.get_mut(&instance).map_or((), |it| {
-                    it.generation = it.generation.max(generation);
-                    let before = it.uploaded_ms.remove(&remote).unwrap_or(0);
-                    it.uploaded_ms.extend(created_ms.map(|ms| (remote, ms.max(before))));
-                })
-            }
-            Self::Proven(instance, proof) => {
-                histories.get_mut(&instance).map_or((), |it| it.proof = Some(proof))
-            }
-            Self::HistoryRemove(instance) => drop(histories.remove(&instance)),
-        }
     }
 }

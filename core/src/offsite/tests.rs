@@ -9,15 +9,11 @@ use crate::{retention::Retention, time_zone::DAY_MS};
 const OURS: Uuid = Uuid::from_u128(1);
 
 fn label(cluster: u128, owner: u32, generation: u32) -> Label {
+    let ids = [cluster, (owner * 10 + generation).into(), owner.into()].map(Uuid::from_u128);
     Label {
-        cluster: Uuid::from_u128(cluster),
-        id: Uuid::from_u128((owner * 10 + generation).into()),
-        owner: Uuid::from_u128(owner.into()),
-        name: "web1".to_owned(),
-        project: None,
         generation,
         created_ms: u64::from(generation) * DAY_MS,
-        size_mib: 8,
+        ..Label::new(ids[0], ids[1], ids[2], "web1")
     }
 }
 
@@ -59,14 +55,17 @@ fn example() -> Catalog {
 fn a_backup_needs_its_record_and_the_data_that_it_names() {
     let catalog = example();
     assert_eq!(digits(catalog.backups.iter().filter_map(|it| it.data.as_ref())), "039b");
-    assert_eq!((digits(catalog.broken.iter().map(|it| &it.0)), catalog.unknown), ("7".to_owned(), 1));
+    assert_eq!(
+        (digits(catalog.broken.iter().map(|it| &it.0)), catalog.list(&Selection::default(), 0).unknown),
+        ("7".to_owned(), 1)
+    );
     assert_eq!([2, 9].map(|number| digits(catalog.parent(&label(1, 7, number)))), ["3", "6"]);
 }
 
 #[test]
 fn pruning_spares_other_clusters_the_newest_backup_and_an_unfinished_upload() {
     let catalog = example();
-    let expired = catalog.expired(OURS, Retention::default());
+    let expired = catalog.expired(OURS, Retention::default(), &[]);
     assert_eq!(catalog.snapshots(|it| expired.contains(&it.id)).map(digits), ["1", "0"]);
     assert_eq!([9, 99].map(|day| digits(catalog.abandoned(OURS, day * DAY_MS))), ["2", "26"]);
 }
@@ -75,18 +74,6 @@ fn pruning_spares_other_clusters_the_newest_backup_and_an_unfinished_upload() {
 fn a_snapshot_file_that_the_list_lacks_is_unread() {
     let files = ["1", "5", "a", "d", "e", "f"].map(|id| SnapshotId::try_from(id.repeat(64)).unwrap());
     assert_eq!(digits(example().unread(&files.into())), "5d");
-}
-
-#[test]
-fn a_name_that_two_instances_had_is_not_guessed() {
-    let choose = |owner: Option<u128>, generation, allows_namesake| {
-        let wanted = Wanted { name: "web1", owner: owner.map(Uuid::from_u128), allows_namesake, generation };
-        wanted.choose(example().backups).map(|it| it.label.generation)
-    };
-    assert_eq!((choose(Some(7), None, false), choose(Some(7), Some(4), true)), (Ok(2), Ok(4)));
-    assert!(choose(None, None, true).unwrap_err().contains("ambiguous"));
-    assert!(choose(Some(7), Some(4), false).unwrap_err().contains("another instance"));
-    assert!(choose(Some(7), Some(3), true).unwrap_err().contains("no generation 3"));
 }
 
 #[test]

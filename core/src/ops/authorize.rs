@@ -149,7 +149,7 @@ impl InstanceAdd {
             if source.remote.is_some() {
                 who.require(Need::Cluster(Operator), "an import from a remote")?;
             }
-            source.check(visible).map_err(Denial::Unknown)?;
+            source.check(visible, self.requested_project(visible)).map_err(Denial::Unknown)?;
         }
         let of_source = self.project_of_source(visible);
         let project = match (&self.project, of_source) {

@@ -169,6 +169,7 @@ fn instance(
             params: Overrides::default(),
             mirrors: mirror.into_iter().collect(),
             origin: None,
+            was_recreated: false,
         }
     };
     let nic = Nic {
@@ -262,6 +263,7 @@ pub fn lost(name: &str) -> Cluster {
 pub(crate) fn export(instance: &str, node: &str) -> Export {
     let disk = |(index, size_mib): (usize, u64)| ExportedDisk {
         id: None,
+        is_blank: false,
         name: DeviceName::parse(DISK_NAMES[index]),
         slot: bus_slot(index),
         size_mib,
@@ -272,6 +274,7 @@ pub(crate) fn export(instance: &str, node: &str) -> Export {
         uuid: uuid(300),
         owner: (instance == "web1").then(|| uuid(101)),
         is_missing: false,
+        is_damaged: false,
         instance: instance_name(instance),
         node: node_name(node),
         path: format!("/srv/exports/{instance}"),

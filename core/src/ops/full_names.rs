@@ -5,6 +5,7 @@ use uuid::Uuid;
 
 use super::{ImportSource, InstanceAdd, InstanceModify, Op};
 use crate::{
+    catalogue::Purpose,
     model::Cluster,
     names::{InstanceName, NodeName},
     ops::{BackupChoice, SnapshotRollback},
@@ -25,7 +26,7 @@ pub enum KnownName<'a> {
     /// The instance of a rollback, and the NICs of its snapshot.
     Rollback(&'a mut SnapshotRollback),
     /// An instance, and one of its backups.
-    Backup(&'a mut InstanceName, &'a mut BackupChoice),
+    Backup(&'a mut InstanceName, &'a mut BackupChoice, Purpose),
     Node(&'a mut NodeName),
     /// A node, or something else whose name stays as it is.
     MaybeNode(&'a mut String),
@@ -40,7 +41,6 @@ fn write_out_export(source: &mut ImportSource, cluster: &Cluster) {
         KnownName::Exported(&mut name).write_out(cluster);
         source.export = name.to_string();
     }
-    source.expect_nics(cluster);
 }
 
 impl KnownName<'_> {
@@ -61,6 +61,7 @@ impl KnownName<'_> {
                 op.clone_of
                     .iter_mut()
                     .for_each(|it| KnownName::Instance(&mut it.instance).write_out(cluster));
+                op.expect_exported_nics(cluster);
                 op.expect_source(cluster);
             }
             KnownName::Modified(op) => {
@@ -72,10 +73,10 @@ impl KnownName<'_> {
                 KnownName::Instance(&mut op.instance).write_out(cluster);
                 op.expect_nics(cluster);
             }
-            KnownName::Backup(name, choice) => {
+            KnownName::Backup(name, choice, purpose) => {
                 KnownName::Instance(name).write_out(cluster);
                 choice.node.iter_mut().for_each(|node| KnownName::Node(node).write_out(cluster));
-                choice.resolve(cluster, name);
+                choice.resolve(cluster, name, purpose);
             }
             KnownName::MaybeNode(text) => {
                 if let Some(node) =

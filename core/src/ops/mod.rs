@@ -533,6 +533,7 @@ pub use access::project_settings::ProjectSettings;
 pub use authorize::Authorized;
 pub use backup::choice::BackupChoice;
 pub use backup::export::ExportContext;
+pub use backup::listed::Listed;
 pub use cluster::balance::BalanceStep;
 pub use cluster::defaults::DefaultsChange;
 pub use cluster::hook_limits::{DirectoryChange, HookLimitsChange};
@@ -554,7 +555,4 @@ pub use node::evacuate::EvacuationScope;
 pub use node::fencing::{lost_host_steps, steps_for_guests};
 pub use os::disk_upload::DiskUpload;
 pub use prepare::{JobFacts, cluster_for};
-pub use remote::{
-    settings::RemoteSettings,
-    task::{TaskKey, TaskKind},
-};
+pub use remote::settings::RemoteSettings;

@@ -89,6 +89,9 @@ pub struct Plan {
     pub awaits_follow_ups: bool,
     /// What the job's log says as it begins.
     pub warnings: Vec<String>,
+    /// The same for what is no cause for concern, such as the backup that it has chosen.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 /// An operation that a job submits, with the same user and reason.

@@ -16,7 +16,9 @@ impl InstanceAdd {
     pub(super) fn project_of_source<'a>(&self, cluster: &'a Cluster) -> Option<&'a Project> {
         cluster.project(match &self.clone_of {
             Some(source) => cluster.instances.get(&source.instance)?.project,
-            None => cluster.project_of_export(self.source.as_ref()?.check(cluster).ok()?)?,
+            None => cluster.project_of_export(
+                self.source.as_ref()?.check(cluster, self.requested_project(cluster)).ok()?,
+            )?,
         })
     }
 

@@ -89,6 +89,7 @@ pub type ArchiveReply = Box<dyn FnOnce(Archived) + Send>;
 pub type StoredJobReply = Box<dyn FnOnce(Result<Option<Box<Job>>, String>) + Send>;
 
 /// A request to the driver.
+#[expect(clippy::large_enum_variant, reason = "most commands are inputs of the engine")]
 pub enum Command {
     Input(Input),
     /// A client asks for an operation.

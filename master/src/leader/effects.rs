@@ -217,9 +217,6 @@ async fn job_is(handle: &ClusterHandle, job: u64, so: impl Fn(&Job) -> bool) {
 
 async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, mut call: Call) {
     let handle = &term.handle;
-    if let Some((cluster, view)) = handle.view.cluster().zip(handle.view.job(id.job)) {
-        term.offsite.follow(&cluster, &view.job);
-    }
     if let Err(why) = offsite::add_secrets(&term, &mut call) {
         return handle.answer(Input::CallAnswered(id, CallAnswer::Failed(why))).await;
     }

@@ -19,6 +19,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod allocator;
+pub(crate) mod backup_tasks;
 pub(crate) mod backups;
 pub(crate) mod candidate_calls;
 pub(crate) mod checks;
@@ -45,7 +46,6 @@ pub(crate) mod mirrors;
 pub(crate) mod monitor;
 pub mod notifications;
 pub(crate) mod offsite;
-mod offsite_attempts;
 pub(crate) mod pools;
 pub(crate) mod problems;
 pub(crate) mod reconcile;

@@ -20,7 +20,7 @@ use muster_host::{error_chain, lock, wall_clock_ms};
 use muster_proto::transport::Identity;
 
 use super::{
-    backups::Scheduler, cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets,
+    backup_tasks::Pauses, cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets,
     host_facts::HostFactsStore, images::Fetches, master_address::AddressManager, notifications::Notifier,
     problems::Problems, recovery::Recovery, watcher::Watcher,
 };
@@ -42,8 +42,7 @@ pub(crate) struct LeaderState {
     pub(crate) host_facts: Arc<HostFactsStore>,
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) recovery: Arc<Recovery>,
-    pub(crate) backups: Arc<Scheduler>,
-    pub(crate) offsite: super::offsite_attempts::Attempts,
+    pub(crate) backup_pauses: Pauses,
     pub(crate) store: PathBuf,
     pub(crate) problems: Arc<Problems>,
     pub(crate) notifier: Arc<Notifier>,

@@ -8,14 +8,16 @@ use muster_proto::v1;
 use super::{CallError, NodeClient, link::Link};
 
 const PROTOCOL: u32 = 4;
+/// An older node does not tell which backups a take-over has superseded.
+const LINEAGE_PROTOCOL: u32 = 5;
 /// A client waits for 60 s.
 const LIMIT: Duration = Duration::from_secs(50);
 
 impl NodeClient {
-    async fn require_remotes(&self) -> Result<(), CallError> {
+    async fn require(&self, protocol: u32, feature: &str) -> Result<(), CallError> {
         match &self.link().await?.info {
-            info if info.protocol < PROTOCOL => {
-                Err(CallError::Incompatible(info.needs_upgrade(self.name(), Feature::OFFSITE)))
+            info if info.protocol < protocol => {
+                Err(CallError::Incompatible(info.needs_upgrade(self.name(), feature)))
             }
             _ => Ok(()),
         }
@@ -24,8 +26,12 @@ impl NodeClient {
     pub(crate) async fn query_remote(
         &self,
         request: v1::QueryRemoteRequest,
+        needs_lineage: bool,
     ) -> Result<v1::QueryRemoteResponse, CallError> {
-        self.require_remotes().await?;
+        self.require(PROTOCOL, Feature::OFFSITE).await?;
+        if needs_lineage {
+            self.require(LINEAGE_PROTOCOL, Feature::LINEAGE).await?;
+        }
         let query = |link: Arc<Link>, context| async move {
             link.node().query_remote(v1::QueryRemoteRequest { context, ..request }).await
         };
@@ -36,7 +42,7 @@ impl NodeClient {
         &self,
         request: v1::StageConfigurationRequest,
     ) -> Result<(), CallError> {
-        self.require_remotes().await?;
+        self.require(PROTOCOL, Feature::OFFSITE).await?;
         let stage = |link: Arc<Link>, context| async move {
             link.node().stage_configuration(v1::StageConfigurationRequest { context, ..request }).await
         };

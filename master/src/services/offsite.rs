@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use muster_core::offsite::Selection;
 use muster_host::wall_clock_ms;
 use muster_proto::{
     convert::offsite as wire,
@@ -12,21 +13,22 @@ use tonic::{Request, Response, Status};
 use super::access::Call;
 use crate::leader::{
     admission,
-    offsite::{self, Task},
+    backup_tasks::{self, Decided, Scope},
+    offsite,
     state::LeaderState,
     store_copy::internal,
 };
 
 pub(super) struct Offsite(pub(super) Arc<LeaderState>);
 
-fn task_info(task: Task) -> v1::OffsiteTask {
+fn task_info(Decided { task, status, detail, .. }: Decided) -> v1::OffsiteTask {
     v1::OffsiteTask {
         kind: task.key.kind.as_str().to_owned(),
         instance: task.instance.map(Into::into),
         remote: task.remote.map(Into::into),
-        status: task.status.as_str().to_owned(),
+        status: status.as_str().to_owned(),
         last_ms: task.last_ms,
-        detail: task.detail,
+        detail,
     }
 }
 
@@ -36,8 +38,7 @@ impl OffsiteService for Offsite {
         _: Request<v1::GetOffsiteStatusRequest>,
     ) -> Result<Response<v1::OffsiteStatus>, Status> {
         let cluster = self.0.handle.cluster()?;
-        let mut tasks = offsite::survey(&self.0, &cluster);
-        tasks.sort_by(|one, other| (&one.instance, &one.key).cmp(&(&other.instance, &other.key)));
+        let tasks = backup_tasks::survey(&self.0, &cluster, Scope::Offsite);
         let remotes = cluster.offsite.remotes.values().map(wire::remote_info).collect();
         Ok(Response::new(v1::OffsiteStatus { remotes, tasks: tasks.into_iter().map(task_info).collect() }))
     }
@@ -49,7 +50,11 @@ impl OffsiteService for Offsite {
         let (cluster, (name, instance)) =
             (self.0.handle.cluster()?, wire::read_listing(request.into_inner())?);
         let remote = cluster.offsite.remote(&name).map_err(|why| Status::not_found(why.message))?;
-        offsite::list(&self.0, &cluster, remote, instance.as_ref()).await.map(Response::new)
+        let selection = instance.map_or_else(Selection::default, |typed| {
+            let name = typed.meant(&cluster.instances).unwrap_or(&typed);
+            Selection::named(name.as_str(), cluster.instances.get(name).map(|it| it.uuid))
+        });
+        Ok(Response::new(wire::write_backups(offsite::list(&self.0, remote, &remote.node, selection).await?)))
     }
 
     async fn store_remote_secrets(

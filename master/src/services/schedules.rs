@@ -9,7 +9,10 @@ use muster_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use crate::leader::state::LeaderState;
+use crate::leader::{
+    backup_tasks::{self, Scope},
+    state::LeaderState,
+};
 
 pub(super) struct Schedules(pub(super) Arc<LeaderState>);
 
@@ -19,14 +22,16 @@ impl ScheduleService for Schedules {
         _: Request<v1::ListSchedulesRequest>,
     ) -> Result<Response<v1::ListSchedulesResponse>, Status> {
         let cluster = self.0.handle.cluster()?;
-        let entries = self.0.backups.survey(&self.0.handle, &self.0.watcher, &cluster);
+        let entries = backup_tasks::survey(&self.0, &cluster, Scope::Schedules);
         let schedules = cluster.backup_schedules.iter().map(|(name, schedule)| {
             let backups =
-                entries.iter().filter(|entry| entry.name == name).map(|entry| v1::ScheduledBackup {
-                    instance: entry.instance.name.to_string(),
-                    status: entry.status.as_str().to_owned(),
-                    last_ms: entry.last_ms,
-                    detail: entry.detail.clone(),
+                entries.iter().filter(|entry| entry.task.key.schedule.as_ref() == Some(name)).map(|entry| {
+                    v1::ScheduledBackup {
+                        instance: entry.task.instance.as_ref().map(ToString::to_string).unwrap_or_default(),
+                        status: entry.status.as_str().to_owned(),
+                        last_ms: entry.task.last_ms,
+                        detail: entry.detail.clone(),
+                    }
                 });
             v1::ScheduleInfo {
                 name: name.to_string(),

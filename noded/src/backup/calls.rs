@@ -37,7 +37,13 @@ pub(crate) fn perform(call: &BackupCall, on: &Arc<Node>, job: u64, task: Task<'_
         BackupCall::Publish { directory, name, manifest, kept } => {
             let directory = Directory::own(&on.backup_path(*directory))?;
             let mut output = generations::publish(&directory, name, manifest, task.cancel)?;
-            if let Err(error) = inventory::confirm(&on.export_dir, (&directory, name), kept, task.cancel) {
+            if output.kept_is_damaged {
+                output
+                    .warnings
+                    .push("nothing is pruned, because damage was found in its chain meanwhile".to_owned());
+            } else if let Err(error) =
+                inventory::confirm(&on.export_dir, (&directory, name), kept, task.cancel)
+            {
                 check_cancel(task.cancel)?;
                 output.kept_is_damaged = true;
                 output.warnings.push(format!(
@@ -49,9 +55,7 @@ pub(crate) fn perform(call: &BackupCall, on: &Arc<Node>, job: u64, task: Task<'_
         BackupCall::Prune { directory, names } => {
             prune::prune(&on.backup_path(*directory), names, &|| check_cancel(task.cancel)).map(done)
         }
-        BackupCall::Remote { remote, task: what } => {
-            offsite::tasks::perform(on, remote, what, task).map(done)
-        }
+        BackupCall::Remote { remote, task: what } => offsite::tasks::perform(on, remote, what, task),
         BackupCall::AwaitAgent { instance, timeout_ms } => {
             drill::await_agent(on, *instance, *timeout_ms, task.cancel)
         }

@@ -147,6 +147,17 @@ impl Chain {
             .sum()
     }
 
+    /// Whether the disk has only zeros.
+    pub(super) fn has_only_zeros(mut self, cancel: &Cancel) -> Result<bool> {
+        for window in 0..windows(self.size) {
+            check_cancel(cancel)?;
+            if !self.window(window)?.is_empty() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Returns a text that changes with the disk's content, which the lists of checksums define.
     pub(super) fn stamp(&self) -> Option<String> {
         self.sums.iter().map(SumsReader::stamp).collect()

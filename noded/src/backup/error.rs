@@ -5,6 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use muster_core::catalogue::evidence::FILE_DAMAGED;
 use muster_host::FileError;
 
 use crate::{
@@ -17,7 +18,7 @@ use crate::{
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BackupError {
     /// A file is missing or not as it was written. Unlike a failed read, that does not pass by itself.
-    #[error("cannot use {path}: {why}")]
+    #[error("cannot use {path}, {FILE_DAMAGED}: {why}")]
     Damaged { path: PathBuf, why: String },
     #[error("{0}")]
     Refused(String),

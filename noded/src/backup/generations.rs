@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, fs::File, os::unix::fs::MetadataExt, path::Path
 
 use muster_core::{
     calls::Output,
+    catalogue::evidence::GENERATIONS_DAMAGED,
     model::{Export, backup::manifest},
     names::{GenerationName, NodeName},
 };
@@ -22,8 +23,6 @@ use crate::{backup::BackupError, cancel::Cancel, progress::Progress, sha256::Sha
 
 /// The extension of the manifest's checksum, in the format of `sha256sum`.
 const MANIFEST_SUM: &str = "sha256";
-/// Exists after a failed verification. The next backup then reads all data of its parent before it builds on it.
-pub(super) const SUSPECT: &str = "suspect";
 /// The unit of `st_blocks`.
 pub(super) const STAT_BLOCK_BYTES: u64 = 512;
 
@@ -116,7 +115,11 @@ pub(super) fn stage(
     }
     directory.check_reserve()?;
     File::create(path.join(LOCK)).map_err(failed("create a file in", path))?;
-    let check = |parent| match path.join(SUSPECT).exists() {
+    let is_suspect = directory.is_suspect();
+    if is_suspect {
+        directory.answer_suspicion(name)?;
+    }
+    let check = |parent| match is_suspect {
         true => check_data(&directory, parent, None, cancel),
         false => check_structure(&directory, parent, read_manifest(&directory, parent)?.1, cancel),
     };
@@ -151,9 +154,17 @@ pub(super) fn publish(
         write_atomic(&directory.path_of(name, MANIFEST), manifest.as_bytes(), MODE_PRIVATE)?;
     }
     remove_file(&directory.path_of(name, STAGED))?;
-    remove_file(&directory.path.join(SUSPECT))?;
+    directory.clear_suspicion(name)?;
     directory.sync()?;
+    let mut empty_disks = Vec::new();
+    for (size, index) in disk_sizes(directory, name, manifest)?.into_iter().zip(0_u8..) {
+        if Chain::open(directory, name, usize::from(index), size)?.has_only_zeros(cancel)? {
+            empty_disks.push(u32::from(index));
+        }
+    }
     Ok(Output {
+        empty_disks,
+        kept_is_damaged: directory.is_suspect(),
         path: Some(directory.path.display().to_string()),
         stored_bytes: Some(stored_bytes(directory, name)?),
         ..Output::default()
@@ -192,8 +203,7 @@ pub(super) fn verify(directory: &Directory, names: &[GenerationName], task: Task
         return Ok(());
     }
     let lines =
-        defects.iter().map(|(why, numbers)| format!("damaged generations: {} ({why})", numbers.join(", ")));
-    let unmarked =
-        directory.create(SUSPECT).and_then(|_| directory.sync()).err().map(|error| error_chain(&error));
+        defects.iter().map(|(why, numbers)| format!("{GENERATIONS_DAMAGED}{} ({why})", numbers.join(", ")));
+    let unmarked = directory.mark_suspect().err().map(|error| error_chain(&error));
     Err(BackupError::Refused(Vec::from_iter(lines.chain(unmarked)).join("; ")))
 }

@@ -1,6 +1,6 @@
 //! Tells the master which exports and generations are really on this node.
 
-use std::{collections::BTreeSet, iter::successors, path::Path};
+use std::{collections::BTreeSet, fs::File, iter::successors, path::Path};
 
 use muster_core::{
     calls::GenerationRef,
@@ -21,6 +21,8 @@ use super::{
 };
 use crate::{
     cancel::Cancel,
+    image::is_zero,
+    sparse::SparseFile,
     storage::{EXPORT_MANIFEST, file_uuid, names},
 };
 
@@ -65,6 +67,24 @@ fn entries(path: &Path) -> Result<Vec<Entry>> {
     };
     let plain = files.contains(EXPORT_MANIFEST).then_some(None);
     Ok(directory.generations(MANIFEST)?.into_iter().map(Some).chain(plain).map(entry).collect())
+}
+
+/// Returns the positions of the images of a plain export that have only zeros.
+pub(crate) fn empty_images(path: &Path) -> Result<Vec<u32>> {
+    let images = (0..VOLUMES_MAX).map(|index| path.join(Export::image(index))).take_while(|it| it.exists());
+    let mut empty = Vec::new();
+    'images: for (image, index) in images.zip(0..) {
+        let file = File::open(&image).map_err(failed("open", &image))?;
+        let length = file.metadata().map_err(failed("inspect", &image))?.len();
+        let mut pieces = SparseFile::new(file).pieces(0..length, 1);
+        while let Some((_, data)) = pieces.next().map_err(failed("read", &image))? {
+            if !is_zero(data) {
+                continue 'images;
+            }
+        }
+        empty.push(index);
+    }
+    Ok(empty)
 }
 
 /// Checks everything but the data of the generations that are to outlast a pruning.

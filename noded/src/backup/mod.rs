@@ -22,11 +22,14 @@ mod receiver;
 mod snapshots;
 pub(crate) mod streams;
 mod sums;
+mod suspicion;
 #[cfg(test)]
 mod tests;
 mod view;
 
-pub(crate) use self::{error::BackupError, receiver::Receiver, snapshots::copy_for_export};
+pub(crate) use self::{
+    error::BackupError, inventory::empty_images, receiver::Receiver, snapshots::copy_for_export,
+};
 pub use self::{external::read_backup_disk, offsite::download::unpack_segments};
 
 /// The unit of checksums and of an image's clusters.

@@ -15,10 +15,10 @@ use muster_host::{failed, remove_dir, remove_file};
 use super::{
     CHUNK_LEN, Result,
     directory::{Directory, IMAGE, LOCK, MANIFEST, PRUNED, STAGED, SUMS},
-    generations::SUSPECT,
     layer::{Layer, data_of, windows},
     layer_writer::{LayerWriter, l1_clusters},
     sums::{END, SumsReader, SumsWriter},
+    suspicion::SUSPECT,
 };
 use crate::backup::BackupError;
 

@@ -73,13 +73,16 @@ impl Reader {
     pub(crate) fn open(node: &Node, image: &BackupImage, cancel: &Cancel) -> Result<Self> {
         let length = length(image);
         match image {
-            BackupImage::Layer { directory, name, index, size_mib, .. } => Reader::of_generation(
-                &Directory::own(&node.backup_path(*directory))?,
-                name,
-                *index,
-                *size_mib,
-                cancel,
-            ),
+            BackupImage::Layer { directory, name, index, size_mib, .. } => {
+                let directory = Directory::own(&node.backup_path(*directory))?;
+                let opened = Reader::of_generation(&directory, name, *index, *size_mib, cancel);
+                let reader = opened.map_err(|error| directory.blame(name, error))?;
+                let (read, name) = (reader.read, name.clone());
+                let read: ReadFn = Box::new(move |from, sink| {
+                    read(from, sink).map_err(|error| directory.blame(&name, error))
+                });
+                Ok(Reader { read, ..reader })
+            }
             BackupImage::Checksums { directory, name, index, size_mib, parent_mib } => {
                 let directory = Directory::own(&node.backup_path(*directory))?;
                 let open = |parent| Chain::open(&directory, &parent, *index, parent_mib.unwrap_or(*size_mib));

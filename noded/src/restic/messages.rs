@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use muster_core::text::visible_line;
+use muster_core::{catalogue::evidence::REMOTE_DAMAGED, text::visible_line};
 
 const LINES_MAX: usize = 5;
 const LINE_CHARS_MAX: usize = 300;
@@ -52,7 +52,7 @@ const CAUSES: [(Cause, &str, &str); 8] = [
     (
         Cause::Damaged,
         "ciphertext|contains errors|not found in|does not exist|no such file|invalid data|does not match|too short",
-        "the repository is damaged",
+        REMOTE_DAMAGED,
     ),
 ];
 

@@ -25,7 +25,7 @@ pub(super) async fn query(
     workspace: Arc<Workspace>,
     request: v1::QueryRemoteRequest,
 ) -> Result<v1::QueryRemoteResponse, Status> {
-    let (remote, tags, record) = offsite::read_query(request)?;
+    let (remote, selection, record) = offsite::read_query(request)?;
     let answer = move |cancel: &Cancel| {
         if let Some(snapshot) = record {
             return Ok(v1::QueryRemoteResponse {
@@ -33,16 +33,13 @@ pub(super) async fn query(
                 record: queries::record(&workspace, &remote, snapshot, cancel)?,
             });
         }
-        let catalog = queries::catalog(&workspace, &remote, &tags, cancel)?;
-        if catalog.backups.len() > BACKUPS_MAX {
+        let listing = queries::list(&workspace, &remote, &selection, cancel)?;
+        if listing.backups.len() > BACKUPS_MAX {
             return Err(BackupError::Refused(format!(
                 "it has more than {BACKUPS_MAX} backups: specify --instance"
             )));
         }
-        Ok(v1::QueryRemoteResponse {
-            list: Some(offsite::write_backups(catalog.backups, catalog.unknown)),
-            record: String::new(),
-        })
+        Ok(v1::QueryRemoteResponse { list: Some(offsite::write_backups(listing)), record: String::new() })
     };
     let (permit, cancel) = (QUERIES.acquire().await, Cancel::default());
     let expired = cancel.clone();

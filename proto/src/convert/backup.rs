@@ -240,16 +240,19 @@ pub fn manifest_paths(request: v1::ReadManifestRequest) -> Result<(FilePath, Vec
 /// Describes exports, with the present names of their owners.
 pub fn export_infos<'a>(cluster: &Cluster, exports: impl Iterator<Item = &'a Export>) -> Vec<v1::ExportInfo> {
     let owners = BTreeMap::from_iter(cluster.instances.values().map(|it| (Some(it.uuid), it)));
+    let exports = Vec::from_iter(exports);
+    let sequences = muster_core::catalogue::sequences(exports.iter().copied());
     let info = |export: &Export| {
         let owner = owners.get(&export.owner);
         let project = export.project.or(owner.map(|it| it.project));
         v1::ExportInfo {
             owner: owner.map(|it| it.name.to_string()),
             project: project.map_or("", |it| cluster.project_name(it)).to_owned(),
+            sequence: sequences[&export.uuid],
             ..super::query::export_info(export)
         }
     };
-    exports.map(info).collect()
+    exports.into_iter().map(info).collect()
 }
 
 pub(super) fn generation_info(export: &Export) -> Option<v1::GenerationInfo> {

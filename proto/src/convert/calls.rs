@@ -152,6 +152,9 @@ impl From<Output> for v1::Output {
             frozen_for: output.frozen_for.write(),
             continues_chain: output.continues_chain,
             kept_is_damaged: output.kept_is_damaged,
+            empty_disks: output.empty_disks,
+            dropped_uploads: output.dropped_uploads.write(),
+            highest_sequence: output.highest_sequence,
             stored_bytes: output.stored_bytes,
             migration_offer: output.migration_offer.map(|offer| (*offer).write()),
             multifd: output.multifd,
@@ -185,6 +188,13 @@ impl TryFrom<v1::Output> for Output {
             frozen_for: Field::read("frozen_for", wire.frozen_for)?,
             continues_chain: wire.continues_chain,
             kept_is_damaged: wire.kept_is_damaged,
+            empty_disks: Field::read("empty_disks", wire.empty_disks)?,
+            dropped_uploads: wire
+                .dropped_uploads
+                .into_iter()
+                .map(|it| Field::read("dropped_uploads", it))
+                .collect::<Result<_, _>>()?,
+            highest_sequence: wire.highest_sequence,
             stored_bytes: wire.stored_bytes,
             migration_offer: wire
                 .migration_offer

@@ -2,9 +2,13 @@
 
 use muster_core::{
     calls::RemoteTask,
+    catalogue::State,
     model::backup::Retention,
     names::{InstanceName, RemoteName},
-    offsite::{Label, Remote, RemoteAccess, RemoteBackup, Secrets, Segments, SnapshotId},
+    offsite::{
+        Label, Listing, Remote, RemoteAccess, RemoteBackup, Secrets, Segments, Selection, SnapshotId,
+        TakeOver, Upload,
+    },
     ops::{BackupChoice, RemoteSettings},
 };
 
@@ -16,9 +20,9 @@ use crate::v1;
 
 structs! {
     BackupChoice = BackupChoice { remote, node, generation, id; source }
-    Label = BackupLabel { cluster, id, owner, name, project, generation, created_ms, size_mib }
+    Label = BackupLabel { cluster, id, owner, name, project, generation, created_ms, size_mib, sequence, claim, state, project_name }
     RemoteAccess = RemoteAccess { name, location, bandwidth, secrets_id, secrets }
-    RemoteBackup = RemoteBackup { label, snapshot, data }
+    RemoteBackup = RemoteBackup { label, snapshot, data, is_superseded; sequence }
     RemoteSettings = RemoteSettings {
         location, secrets_id, node, keep_last, keep_daily, keep_weekly, keep_monthly, bandwidth, parallel, window_ms,
         append_only, read_only
@@ -26,15 +30,49 @@ structs! {
     Retention = Retention { last, daily, weekly, monthly }
     Secrets = RemoteSecrets { key, access_key_id, secret_access_key, region, ca, ssh_key, known_hosts }
     Segments = Segments { count, sha256 }
+    TakeOver = RemoteTakeOver { cluster, claim, is_reversal, last_claim, restored as list, now_ms }
+    Upload = RecordedUpload { owner, generation, created_ms, sequence }
 }
 
 variants! {
     RemoteTask, task: remote_task::Task;
-    Open { creates }
-    Upload { directory, name, label }
+    Open { creates, uploads as list }
+    TakeOver { request }
+    Upload { directory, name, label, verifies }
     SaveConfiguration { label }
-    Check { reads_data }
-    Prune { cluster, retention, forget, now_ms }
+    Check { reads_data, uploads as list, accepts_loss }
+    Prune { cluster, retention, forget, now_ms, claim, uploads as list }
+}
+
+/// A list of messages with an item for each instance or backup. Only the size of a message bounds it.
+mod list {
+    use super::{Field, WireError};
+
+    pub(super) fn read<W, T: Field<Wire = Option<W>>>(
+        field: &'static str,
+        wire: Vec<W>,
+    ) -> Result<Vec<T>, WireError> {
+        wire.into_iter().map(|item| T::read(field, Some(item))).collect()
+    }
+
+    pub(super) fn write<W, T: Field<Wire = Option<W>>>(items: Vec<T>) -> Vec<W> {
+        items.into_iter().filter_map(Field::write).collect()
+    }
+}
+
+impl Field for State {
+    type Wire = String;
+
+    fn read(field: &'static str, wire: String) -> Result<Self, WireError> {
+        if wire.is_empty() {
+            return Ok(State::Sound);
+        }
+        State::parse(&wire).ok_or_else(|| WireError::wrong(field, &wire, "expected the state of a backup"))
+    }
+
+    fn write(self) -> String {
+        if self == State::Sound { String::new() } else { self.as_str().to_owned() }
+    }
 }
 
 impl Field for RemoteTask {
@@ -69,24 +107,51 @@ pub fn read_secrets(wire: v1::StoreRemoteSecretsRequest) -> Result<(RemoteName, 
 
 pub fn write_query(
     remote: RemoteAccess,
-    tags: Vec<String>,
+    selection: Selection,
     record: Option<SnapshotId>,
 ) -> v1::QueryRemoteRequest {
-    v1::QueryRemoteRequest { context: None, remote: remote.write(), tags, record: record.write() }
+    let Selection { tags, follows_owners, newest_only } = selection;
+    v1::QueryRemoteRequest {
+        context: None,
+        remote: remote.write(),
+        tags,
+        follows_owners,
+        newest_only,
+        record: record.write(),
+    }
 }
 
 pub fn read_query(
     wire: v1::QueryRemoteRequest,
-) -> Result<(RemoteAccess, Vec<String>, Option<SnapshotId>), WireError> {
-    Ok((Field::read("remote", wire.remote)?, wire.tags, Field::read("record", wire.record)?))
+) -> Result<(RemoteAccess, Selection, Option<SnapshotId>), WireError> {
+    let selection =
+        Selection { tags: wire.tags, follows_owners: wire.follows_owners, newest_only: wire.newest_only };
+    Ok((Field::read("remote", wire.remote)?, selection, Field::read("record", wire.record)?))
 }
 
-pub fn write_backups(backups: Vec<RemoteBackup>, unknown: u64) -> v1::RemoteBackups {
-    v1::RemoteBackups { backups: backups.into_iter().filter_map(Field::write).collect(), unknown }
+pub fn write_backups(listing: Listing) -> v1::RemoteBackups {
+    v1::RemoteBackups {
+        backups: list::write(listing.backups),
+        broken: list::write(listing.broken),
+        unrecorded: list::write(listing.unrecorded),
+        unknown: listing.unknown,
+        unreadable: listing.unreadable,
+        claim: listing.claim.write(),
+    }
 }
 
-pub fn read_backups(wire: v1::RemoteBackups) -> Result<Vec<RemoteBackup>, WireError> {
-    wire.backups.into_iter().map(|it| Field::read("backups", Some(it))).collect()
+/// Reads a listing, and orders it: a node of release 0.3.0 goes by the clocks.
+pub fn read_backups(wire: v1::RemoteBackups) -> Result<Listing, WireError> {
+    let mut backups = list::read("backups", wire.backups)?;
+    RemoteBackup::sort(&mut backups);
+    Ok(Listing {
+        backups,
+        broken: list::read("broken", wire.broken)?,
+        unrecorded: list::read("unrecorded", wire.unrecorded)?,
+        unknown: wire.unknown,
+        unreadable: wire.unreadable,
+        claim: Field::read("claim", wire.claim)?,
+    })
 }
 
 pub fn remote_info(remote: &Remote) -> v1::RemoteInfo {

@@ -223,7 +223,7 @@ operations! {
     ProjectRemove { name }
     InstanceRestore { instance, backup, placement }
     RemoteAdd { name, create, settings }
-    RemoteCheck { name, read_data }
+    RemoteCheck { name, read_data, accept_loss }
     RemoteModify { name, settings }
     RemotePrune { name, forget }
     RemoteRemove { name }

@@ -289,6 +289,8 @@ pub fn export_info(export: &Export) -> v1::ExportInfo {
         owner_uuid: export.owner.map(|uuid| uuid.to_string()),
         owner: None,
         missing: export.is_missing,
+        sequence: export.sequence.unwrap_or(export.created_ms),
+        state: export.state().as_str().to_owned(),
         consistency: export.consistency().as_str().to_owned(),
         project: Default::default(),
     }

@@ -2,7 +2,7 @@
 
 use muster_core::{
     model::backup::{Record, Retention, manifest},
-    offsite::{Backend, Catalog, Kind, Label, Location, Secrets, Segments},
+    offsite::{Backend, Catalog, Kind, Label, Location, Secrets, Segments, Selection, TakeOver},
     ops::examples,
 };
 use muster_host::hex_of;
@@ -42,7 +42,9 @@ pub(crate) fn read(data: &[u8]) {
         assert_eq!(export.disks.len(), segments.len());
     }
     if let Ok(catalog) = Catalog::parse(&text) {
-        let expired = catalog.expired(Uuid::nil(), Retention { last: 1, daily: 1, weekly: 1, monthly: 1 });
+        let expired =
+            catalog.expired(Uuid::nil(), Retention { last: 1, daily: 1, weekly: 1, monthly: 1 }, &[]);
+        assert_eq!(catalog.list(&Selection::default(), 0).backups, catalog.backups);
         assert!(expired.len() < catalog.backups.len().max(1));
         let abandoned = catalog.abandoned(Uuid::nil(), u64::MAX);
         assert!(catalog.backups.iter().flat_map(|it| &it.data).all(|it| !abandoned.contains(&it)));
@@ -72,20 +74,28 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         .ok()
     });
     let label = Label {
-        cluster: nil,
-        id: nil,
-        owner: nil,
-        name: "a".to_owned(),
-        project: None,
         generation: 1,
         created_ms: 1,
-        size_mib: 1,
+        sequence: Some(1),
+        claim: Some(nil),
+        ..Label::new(nil, nil, nil, "a")
     };
+    let request = TakeOver {
+        cluster: nil,
+        claim: nil,
+        is_reversal: false,
+        last_claim: None,
+        restored: Vec::new(),
+        now_ms: 1,
+    };
+    let claim = Catalog::default().claim_for(&request).expect("an empty catalog has none").tags().join(",");
+    let claim = format!("{claim},parent={nil},head={nil}:1:1");
     let kinds =
         [Kind::Data, Kind::Record("0".repeat(8).try_into().expect("it is an ID")), Kind::Configuration];
     let listed = kinds.iter().zip(0..).map(
         |(kind, id)| json!({ "id": format!("{id:08}"), "tags": Vec::from_iter(label.tags(kind).split(',')) }),
     );
+    let listed = listed.chain([json!({ "id": "00000009", "tags": Vec::from_iter(claim.split(',')) })]);
     let texts = [
         "s3:https://h:1/b/p",
         "sftp://u@h:2//p",

@@ -196,6 +196,7 @@ impl Manifest {
                 slot,
                 size_mib: entry.size_mib,
                 params: entry.parameters,
+                is_blank: false,
             })
         };
         let nic = |entry: NicEntry| {
@@ -223,6 +224,7 @@ impl Manifest {
             instance: self.instance,
             owner: Some(self.instance_uuid),
             is_missing: false,
+            is_damaged: false,
             node: node.clone(),
             path: path.to_owned(),
             disks: self.disks.into_iter().enumerate().map(disk).collect::<Result<_, _>>()?,

@@ -19,6 +19,7 @@ pub enum ExportChange {
         to: Uuid,
     },
     Missing(bool),
+    Damaged(bool),
     Project(Uuid),
     Uploaded,
 }
@@ -35,6 +36,7 @@ impl Export {
             ExportChange::Owner { .. } => {}
             ExportChange::Project(project) => self.project = Some(project),
             ExportChange::Uploaded => self.generation.iter_mut().for_each(|it| it.pending_upload = None),
+            ExportChange::Damaged(is_damaged) => self.is_damaged = is_damaged,
             ExportChange::Missing(is_missing) => self.is_missing = is_missing,
         }
     }

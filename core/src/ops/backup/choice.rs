@@ -4,14 +4,14 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    catalogue::sort_by_age,
+    catalogue::{Catalogue, Purpose, Request},
     locks::Locks,
     model::{Cluster, Export},
     names::{InstanceName, NodeName, RemoteName},
     ops::{ImportSource, Inquiry, Refusal, lookup},
 };
 
-/// A choice among an instance's backups, by default of its newest generation on any node.
+/// A choice among an instance's backups, by default of its newest one on any node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupChoice {
     pub remote: Option<RemoteName>,
@@ -31,34 +31,23 @@ impl BackupChoice {
         &self,
         cluster: &'a Cluster,
         name: &InstanceName,
+        purpose: Purpose,
     ) -> Result<&'a Export, Refusal> {
         self.node.iter().try_for_each(|node| lookup::node(cluster, node).map(drop))?;
-        let instance = cluster.instances.get(name);
-        let is_own = |export: &Export| instance.map_or(export.instance == *name, |it| export.belongs_to(it));
-        let mut found = Vec::from_iter(cluster.exports.values().filter(|it| {
-            self.id
-                .map_or_else(|| is_own(it) && it.generation.is_some() && !it.is_missing, |id| it.uuid == id)
-                && self.node.as_ref().is_none_or(|node| it.node == *node)
-                && self.generation.is_none_or(|number| it.number() == Some(number))
-        }));
-        sort_by_age(&mut found);
-        let what = match (self.id, self.generation) {
-            (Some(id), _) => format!("backup {id}"),
-            (None, Some(number)) => format!("generation {number} of {name}"),
-            (None, None) => format!("generation of {name}"),
-        };
-        let newest = found
-            .pop()
-            .ok_or_else(|| Refusal::invalid(format!("there is no {what}: see gnt-backup list")))?;
-        if found.iter().any(|it| self.generation.is_some() || it.owner != newest.owner) {
-            return Err(Refusal::invalid(format!("the {what} is ambiguous: specify --src-node or --id")));
-        }
-        Ok(newest)
+        let catalogue = Catalogue::of(cluster, &self.id.map_or_else(|| name.to_string(), String::from));
+        let request =
+            Request { purpose, remote: None, node: self.node.as_ref(), generation: self.generation };
+        Ok(&cluster.exports[&catalogue.choose(&request)?.id])
     }
 
-    fn find(&self, cluster: &Cluster, name: &InstanceName) -> Result<ImportSource, Refusal> {
+    fn find(
+        &self,
+        cluster: &Cluster,
+        name: &InstanceName,
+        purpose: Purpose,
+    ) -> Result<ImportSource, Refusal> {
         let Some(remote) = &self.remote else {
-            let export = self.find_local(cluster, name)?;
+            let export = self.find_local(cluster, name, purpose)?;
             let source = ImportSource::new(export.node.clone(), export.uuid.to_string());
             return Ok(ImportSource { expected_instance: Some(export.instance.clone()), ..source });
         };
@@ -68,13 +57,21 @@ impl BackupChoice {
     }
 
     /// Settles the choice, unless that has been done.
-    pub(in crate::ops) fn resolve(&mut self, cluster: &Cluster, name: &InstanceName) {
-        self.source = self.source.take().or_else(|| self.find(cluster, name).ok().map(Box::new));
+    pub(in crate::ops) fn resolve(&mut self, cluster: &Cluster, name: &InstanceName, purpose: Purpose) {
+        self.source = self.source.take().or_else(|| self.find(cluster, name, purpose).ok().map(Box::new));
     }
 
-    pub(in crate::ops) fn inquiry(&mut self, cluster: &Cluster, name: &InstanceName) -> Option<Inquiry<'_>> {
-        self.resolve(cluster, name);
-        self.source.as_deref_mut().filter(|it| it.remote.is_some()).map(Inquiry::RemoteBackup)
+    pub(in crate::ops) fn inquiry(
+        &mut self,
+        cluster: &Cluster,
+        name: &InstanceName,
+        purpose: Purpose,
+    ) -> Option<Inquiry<'_>> {
+        self.resolve(cluster, name, purpose);
+        self.source
+            .as_deref_mut()
+            .filter(|it| it.remote.is_some())
+            .map(|it| Inquiry::RemoteBackup(it, purpose))
     }
 
     pub(in crate::ops) fn lock(&self, locks: Locks) -> Locks {
@@ -86,13 +83,14 @@ impl BackupChoice {
         &self,
         cluster: &Cluster,
         name: &InstanceName,
+        purpose: Purpose,
     ) -> Result<(ImportSource, Export), Refusal> {
         let Some(source) = self.source.as_deref() else {
-            self.find(cluster, name)?;
+            self.find(cluster, name, purpose)?;
             return Err(Refusal::conflict(
                 "the backups changed after this job was submitted: submit it again".to_owned(),
             ));
         };
-        Ok((source.clone(), source.check(cluster)?.clone()))
+        Ok((source.clone(), source.check(cluster, None)?.clone()))
     }
 }

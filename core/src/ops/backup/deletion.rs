@@ -2,10 +2,26 @@
 
 use crate::{
     calls::{BackupCall, Call, NodeCall},
+    catalogue::{self, State},
     edit::Edit,
-    model::Export,
+    model::{
+        Export,
+        backup::{Retention, TimeZone},
+    },
     ops::Plan,
 };
+
+/// Returns those of some exports, from the oldest, that a retention lets go once there is a `new` one with this time and state.
+pub(super) fn expired(
+    exports: &[&Export],
+    new: (u64, State),
+    retention: Retention,
+    zone: &TimeZone,
+) -> Vec<Export> {
+    let older = exports.iter().rev().map(|it| (it.created_ms, it.state()));
+    let positions = catalogue::expired(&Vec::from_iter(std::iter::once(new).chain(older)), retention, zone);
+    positions.into_iter().rev().map(|position| exports[exports.len() - position].clone()).collect()
+}
 
 /// Forgets exports at the commit, and deletes their files afterwards, or when their node is back.
 pub(super) fn plan(mut plan: Plan, exports: &[Export]) -> Plan {

@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 use super::{capture, deletion, generation, owners};
 use crate::{
     calls::{Call, Image, NodeCall},
-    catalogue::next_sequence,
+    catalogue::{self, next_sequence},
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
     model::{
-        Cluster, Export, ExportedDisk, ExportedNic, Instance, InstanceParams, Unconfirmed, backup::manifest,
+        Cluster, Export, ExportedDisk, ExportedNic, Instance, InstanceParams, Unconfirmed,
+        backup::{Retention, TimeZone, manifest},
     },
     names::{InstanceName, NodeName, RemoteName, ScheduleName},
     ops::{
@@ -157,6 +158,7 @@ pub(crate) fn exported_nics(cluster: &Cluster, instance: &Instance) -> Vec<Expor
 pub(crate) fn exported_disks(instance: &Instance) -> Vec<ExportedDisk> {
     let disks = instance.disks.iter().map(|disk| ExportedDisk {
         id: Some(disk.identity()),
+        is_blank: disk.was_recreated,
         name: disk.name.clone(),
         slot: disk.slot,
         size_mib: disk.size_mib,
@@ -241,8 +243,11 @@ impl Operation for BackupExport {
         let (generation, older) = if self.is_incremental() || self.keep.is_some() {
             generation::check(self, given, instance).map(|(new, pruned)| (Some(new), pruned))?
         } else {
-            let exports = given.cluster.exports_of(instance, &self.node).into_iter();
-            (None, exports.filter(|it| it.generation.is_none()).cloned().collect())
+            let mut plain = given.cluster.exports_of(instance, &self.node);
+            plain.retain(|it| it.generation.is_none());
+            let new =
+                (given.context.now_ms, catalogue::expected_state(given.cluster, instance.uuid, &self.node));
+            (None, deletion::expired(&plain, new, Retention::default(), &TimeZone::default()))
         };
         let export = Export {
             generation,
@@ -250,6 +255,7 @@ impl Operation for BackupExport {
             instance: self.instance.clone(),
             owner: Some(instance.uuid),
             is_missing: false,
+            is_damaged: false,
             node: self.node.clone(),
             path: String::new(),
             disks: exported_disks(instance),

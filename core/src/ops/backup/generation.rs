@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     calls::{BackupCall, BackupImage, GenerationRef, Image},
+    catalogue,
     edit::Edit,
     model::{
         Cluster, Disk, Export, ExportedDisk, Instance,
@@ -109,17 +110,11 @@ pub(super) fn check(
         )));
     }
     let all = generations(op, given.cluster, instance);
-    let own = all.iter().rev().filter(|export| is_counted(op, export));
-    let times = Vec::from_iter(
-        std::iter::once(given.context.now_ms).chain(own.clone().map(|export| export.created_ms)),
-    );
+    let own = Vec::from_iter(all.iter().copied().filter(|export| is_counted(op, export)));
+    let new = (given.context.now_ms, catalogue::expected_state(given.cluster, instance.uuid, &op.node));
     let schedule = op.schedule.as_ref().and_then(|name| given.cluster.backup_schedules.get(name));
     let zone = schedule.map(|it| it.time_zone.clone()).unwrap_or_default();
-    let kept = retention(op, given.cluster)?.kept(&times, &zone);
-    let mut pruned = Vec::from_iter(
-        own.zip(1..).filter(|(_, index)| !kept.contains(index)).map(|(export, _)| Export::clone(export)),
-    );
-    pruned.reverse();
+    let mut pruned = deletion::expired(&own, new, retention(op, given.cluster)?, &zone);
     if given.cluster.unconfirmed.backups.contains(&op.node) {
         pruned.clear();
     }
@@ -182,6 +177,8 @@ fn kept(
 ) -> Vec<GenerationRef> {
     let mut kept = generations(op, cluster, instance);
     kept.retain(|it| !older.is_empty() && is_counted(op, it) && older.iter().all(|old| old.uuid != it.uuid));
+    // The retention has not counted on these.
+    kept.retain(|it| !it.is_damaged);
     kept.iter()
         .filter_map(|it| Some(GenerationRef { directory: it.directory(), name: it.generation_name()? }))
         .collect()

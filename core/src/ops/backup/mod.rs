@@ -6,6 +6,7 @@ mod deletion;
 pub(super) mod export;
 mod generation;
 pub(super) mod hardware;
+pub(super) mod listed;
 pub(super) mod owners;
 pub(super) mod remove;
 #[cfg(test)]

@@ -9,6 +9,7 @@ use uuid::Uuid;
 use super::choice::BackupChoice;
 use crate::{
     calls::{BackupCall, RemoteTask},
+    catalogue::{self, Catalogue, Purpose},
     edit::Edit,
     locks::{LockName, Locks},
     model::{Cluster, Export, backup::ExportChange},
@@ -39,7 +40,11 @@ impl BackupUpload {
     /// Returns the generation that it means.
     pub fn find<'a>(&self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
         let BackupUpload { node, generation, id, .. } = self.clone();
-        BackupChoice { node, generation, id, ..BackupChoice::default() }.find_local(cluster, &self.instance)
+        BackupChoice { node, generation, id, ..BackupChoice::default() }.find_local(
+            cluster,
+            &self.instance,
+            Purpose::Read,
+        )
     }
 }
 
@@ -77,7 +82,7 @@ impl Operation for BackupUpload {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Self::Checked, Refusal> {
-        given.cluster.offsite.writable(&self.remote)?;
+        let remote = given.cluster.offsite.writable(&self.remote)?;
         let export = self.find(given.cluster)?;
         lookup::node_with_disks(given.cluster, &export.node)?;
         let (Some(name), Some(generation), Some(owner)) =
@@ -88,12 +93,18 @@ impl Operation for BackupUpload {
                 export.describe()
             )));
         };
+        let project = given.cluster.project_of_export(export);
+        let chain = given.cluster.exports.values().filter(|it| it.directory() == export.directory());
         let label = Label {
             cluster: given.cluster.uuid,
             id: export.uuid,
             owner,
             name: export.instance.to_string(),
-            project: given.cluster.project_of_export(export),
+            project,
+            project_name: project.and_then(|uuid| given.cluster.project(uuid)).map(|it| it.name.clone()),
+            sequence: Some(catalogue::sequences(chain)[&export.uuid]),
+            claim: remote.state.claim,
+            state: export.blankness(),
             generation,
             created_ms: export.created_ms,
             size_mib: export.disks.iter().map(|disk| disk.size_mib).sum(),
@@ -103,17 +114,29 @@ impl Operation for BackupUpload {
 
     fn plan(&self, given: CheckInput<'_>, (export, name, label): &Self::Checked) -> Plan {
         let remote = &given.cluster.offsite.remotes[&self.remote];
-        let task =
-            RemoteTask::Upload { directory: export.directory(), name: name.clone(), label: label.clone() };
+        let task = RemoteTask::Upload {
+            directory: export.directory(),
+            name: name.clone(),
+            label: label.clone(),
+            verifies: remote.state.damage.is_some(),
+        };
         let change = OffsiteChange::Uploaded {
             instance: label.owner,
             remote: remote.uuid,
             created_ms: Some(label.created_ms),
             generation: label.generation,
+            sequence: label.sequence,
+            is_restored: false,
         };
-        let plan = Plan::new()
+        let mut plan = Plan::new()
             .harmless(plan_parts::backup(&export.node, BackupCall::Remote { remote: remote.access(), task }))
             .edit(Edit::Offsite { change });
+        // The master's own uploads of a backlog are older by design.
+        if self.id.is_none() {
+            let catalogue = Catalogue::of(given.cluster, self.instance.as_str());
+            plan.warnings
+                .extend(catalogue.local(export.uuid).into_iter().flat_map(|it| catalogue.warnings(it)));
+        }
         let done = Edit::ExportChange { export: export.uuid, change: ExportChange::Uploaded };
         if export.pending_upload() == Some(remote.uuid) { plan.edit(done) } else { plan }
     }

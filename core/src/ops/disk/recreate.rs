@@ -174,6 +174,7 @@ impl Operation for DisksRecreate {
                 )
             };
             disk.volume = fresh(made.len());
+            disk.was_recreated = true;
             made.push((after.primary.clone(), disk.volume.clone(), disk.size_mib));
             // One copy is enough, whatever there was: it is as empty as the disk.
             let before_on = disk.mirrors.first().map(|copy| copy.node.clone());

@@ -140,6 +140,7 @@ fn add_disk(
     });
     instance.disks.push(Disk {
         origin: None,
+        was_recreated: false,
         id: disk.id,
         name: disk.name.clone(),
         slot,

@@ -352,9 +352,9 @@ impl Operation for InstanceAdd {
     }
 
     fn redact(&mut self) {
-        self.source
-            .iter_mut()
-            .for_each(|source| (source.found, source.ganeti, source.stored) = (None, None, None));
+        self.source.iter_mut().for_each(|source| {
+            (source.found, source.ganeti, source.stored, source.listed) = (None, None, None, None)
+        });
         self.cloud_init.redact();
         self.os_params_private = self.os_params_private.redacted();
         self.os_params_secret.0 = self.os_params_secret.0.redacted();
@@ -425,7 +425,11 @@ impl Operation for InstanceAdd {
         }
         let primary = check_nodes(self, cluster)?;
         let original = self.clone_of.as_ref().map(|source| source.check(self, cluster)).transpose()?;
-        let export = self.source.as_ref().map(|source| source.check(cluster)).transpose()?;
+        let export = self
+            .source
+            .as_ref()
+            .map(|source| source.check(cluster, self.requested_project(cluster)))
+            .transpose()?;
         let saved = export.or(original.as_ref().map(|it| &it.saved));
         let mut instance = bare_instance(self, given, primary, saved)?;
         set_up_os(self, cluster, &mut instance, saved)?;

@@ -206,6 +206,7 @@ fn describe(cluster: &Cluster, instance: &Instance, snapshot: Option<&Snapshot>)
         uuid: then.uuid,
         owner: Some(then.uuid),
         is_missing: false,
+        is_damaged: false,
         path: String::new(),
         disks: exported_disks(&then),
         created_ms: then.created_ms,

@@ -87,6 +87,7 @@ impl Draft<'_> {
             params: Overrides::default(),
             mirrors: Vec::new(),
             origin: self.cluster.instances.contains_key(&self.instance.name).then_some(id),
+            was_recreated: false,
         };
         self.instance.disks.insert(index, disk);
         self.instance.disks[index].volume =

@@ -8,6 +8,7 @@ use uuid::Uuid;
 
 use crate::{
     calls::{BackupCall, Call, MasterCall, OffsiteCall},
+    catalogue::Purpose,
     disk_template::DiskTemplate,
     edit::Edit,
     hooks::{DRILL_PREFIX, Env, HookPhase},
@@ -141,11 +142,11 @@ impl Operation for BackupDrill {
     }
 
     fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
-        self.backup.inquiry(cluster, &self.instance)
+        self.backup.inquiry(cluster, &self.instance, Purpose::Read)
     }
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
-        let backup = KnownName::Backup(&mut self.instance, &mut self.backup);
+        let backup = KnownName::Backup(&mut self.instance, &mut self.backup, Purpose::Read);
         self.node.iter_mut().map(KnownName::Node).chain([backup]).collect()
     }
 
@@ -155,7 +156,7 @@ impl Operation for BackupDrill {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let original = lookup::instance(given.cluster, &self.instance)?;
-        let (source, export) = self.backup.check(given.cluster, &self.instance)?;
+        let (source, export) = self.backup.check(given.cluster, &self.instance, Purpose::Read)?;
         let generation = export.number().filter(|_| export.belongs_to(original)).ok_or_else(|| {
             Refusal::invalid(format!("{} is not one of its own generations", export.describe()))
         })?;
@@ -214,7 +215,7 @@ impl Operation for BackupDrill {
 
     fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
         let (cluster, mut op) = (examples::with_backups(), BackupDrill::new(examples::instance_name("web1")));
-        op.backup.resolve(&cluster, &op.instance);
+        op.backup.resolve(&cluster, &op.instance, Purpose::Read);
         vec![(cluster, examples::context(), op)]
     }
 }

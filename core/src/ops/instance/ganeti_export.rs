@@ -120,7 +120,7 @@ impl InstanceAdd {
         let (export, ganeti) = translation.export(&ini)?;
         let mut source =
             ImportSource { found: Some(Box::new(export)), ganeti: Some(Box::new(ganeti)), ..source.clone() };
-        source.expect_nics(cluster);
+        source.expect_nics(cluster, None);
         for index in translation.unaddressed {
             self.nics.resize(self.nics.len().max(index + 1), NicSettings::default());
             self.nics[index].mac.get_or_insert(MacRequest::Generate);
@@ -156,6 +156,7 @@ impl Translation<'_> {
             uuid: Uuid::nil(),
             owner: None,
             is_missing: false,
+            is_damaged: false,
             sequence: None,
             // An appliance may have any name, and the request has the one that counts.
             instance: instance.required("name", "a name", |name| {
@@ -326,6 +327,7 @@ fn disk(instance: &Section, index: u8, slot: Slot) -> Result<(ExportedDisk, Dump
     let size = |text: &str| parsed(text).filter(|mib| (1..=DISK_MIB_MAX).contains(mib));
     let disk = ExportedDisk {
         id: None,
+        is_blank: false,
         name: instance.optional(&key("name"), "a device name", DeviceName::parse)?,
         slot,
         size_mib: instance.required(&key("size"), &format!("1 to {DISK_MIB_MAX} MiB"), size)?,

@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::{draft::Draft, ganeti_export::GanetiExport, install, nics};
 use crate::{
     calls::{BackupImage, Call, Dumps, Image, NodeCall},
+    catalogue::{Catalogue, Purpose, Request},
     devices::{BUS_SLOT_FIRST, DiskSettings, MacRequest, NicSettings, Slot},
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Export, ExportedDisk, ExportedNic, Instance},
@@ -16,7 +17,7 @@ use crate::{
     offsite::{Segments, SnapshotId},
     ops::{
         Change, InstanceAdd, Plan, Refusal,
-        backup::{export::exported_nics, hardware, owners, remove},
+        backup::{export::exported_nics, hardware, listed::Listed, owners, remove},
         lookup,
         network::allocation,
         plan_parts, volumes,
@@ -43,6 +44,9 @@ pub struct ImportSource {
     /// The export at that path or remote, which the master reads at submission.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found: Option<Box<Export>>,
+    /// What the catalogue of the remote has said about it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listed: Option<Box<Listed>>,
     /// The rest of that export, if Ganeti wrote it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ganeti: Option<Box<GanetiExport>>,
@@ -85,6 +89,7 @@ impl ImportSource {
             found: None,
             remote: None,
             stored: None,
+            listed: None,
             ganeti: None,
             raw: false,
             omitted: Omitted::default(),
@@ -94,10 +99,10 @@ impl ImportSource {
     }
 
     /// Records the export's NICs at submission, and those of the instance, which an earlier job in the queue may export again.
-    pub fn expect_nics(&mut self, cluster: &Cluster) {
+    pub fn expect_nics(&mut self, cluster: &Cluster, project: Option<Uuid>) {
         let by_uuid = Uuid::try_parse(&self.export).ok().and_then(|uuid| cluster.exports.get(&uuid));
         self.expected_instance = by_uuid.map(|export| export.instance.clone());
-        let exported = self.find(cluster).ok().and_then(|export| export.nics.as_ref());
+        let exported = self.find(cluster, project).ok().and_then(|export| export.nics.as_ref());
         self.expected_nics = exported.into_iter().flatten().map(|nic| current(cluster, nic)).collect();
         let instance = self.export.clone().try_into().ok().and_then(|name| cluster.instances.get(&name));
         for nic in instance.into_iter().flat_map(|instance| exported_nics(cluster, instance)) {
@@ -112,7 +117,12 @@ impl ImportSource {
         self.export.parse().ok()
     }
 
-    fn find<'a>(&'a self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
+    /// Returns the export. `project` is the one that an import asks for.
+    pub(crate) fn find<'a>(
+        &'a self,
+        cluster: &'a Cluster,
+        project: Option<Uuid>,
+    ) -> Result<&'a Export, Refusal> {
         if let Some(remote) = &self.remote {
             cluster.offsite.remote(remote)?;
             return self.found.as_deref().ok_or_else(|| {
@@ -135,32 +145,39 @@ impl ImportSource {
                 ))
             }
             Some(export) => Ok(export),
-            None => self.find_by_name(cluster),
+            None => {
+                // Its error lists what the node has.
+                remove::select(cluster, &self.export, &self.node, self.generation)?;
+                let purpose = Purpose::Import { project };
+                let request =
+                    Request { purpose, remote: None, node: Some(&self.node), generation: self.generation };
+                Ok(&cluster.exports[&Catalogue::of(cluster, &self.export).choose(&request)?.id])
+            }
         }
-    }
-
-    /// Returns the generation that is listed under the name, or by default the newest export, preferably of the instance that
-    /// has the name now.
-    fn find_by_name<'a>(&self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
-        let mut all = remove::select(cluster, &self.export, &self.node, self.generation)?;
-        let instance = cluster.instances.values().find(|it| it.name.as_str() == self.export);
-        let is_preferred = |export: &&Export| match self.generation {
-            Some(_) => export.instance.as_str() == self.export,
-            None => instance.is_some_and(|it| export.belongs_to(it)),
-        };
-        if all.iter().any(is_preferred) {
-            all.retain(is_preferred);
-        }
-        if self.generation.is_some() && all.len() > 1 {
-            return Err(remove::ambiguous(cluster, &self.export, &all, "--src-dir"));
-        }
-        Ok(all[all.len() - 1])
     }
 
     /// Returns the export, if its node can be used.
-    pub(crate) fn check<'a>(&'a self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
+    pub(crate) fn check<'a>(
+        &'a self,
+        cluster: &'a Cluster,
+        project: Option<Uuid>,
+    ) -> Result<&'a Export, Refusal> {
         lookup::node_with_disks(cluster, &self.node)?;
-        self.find(cluster)
+        self.find(cluster, project)
+    }
+
+    /// Makes a plan say which backup it reads, and what that passes over.
+    fn explain(&self, plan: &mut Plan, cluster: &Cluster, export: &Export) {
+        let catalogue = Catalogue::of(cluster, export.instance.as_str());
+        let (chosen, warnings) = match (&self.listed, catalogue.local(export.uuid)) {
+            (Some(listed), _) => (listed.chosen.clone(), listed.warnings.clone()),
+            (None, Some(entry)) if self.remote.is_none() && self.path().is_none() => {
+                (entry.describe(), catalogue.warnings(entry))
+            }
+            (None, _) => (format!("{} in {}", export.describe(), export.path), Vec::new()),
+        };
+        plan.notes.insert(0, format!("the backup is {chosen}"));
+        plan.warnings.extend(warnings);
     }
 
     /// Whether the `import` script of the OS definition fills the disks.
@@ -246,13 +263,7 @@ impl ImportSource {
         export: &Export,
         instance: &Instance,
     ) -> Plan {
-        if export.is_missing {
-            plan.warnings.push(format!(
-                "{} was not found on {}: gnt-cluster reconcile shows what the node has",
-                export.describe(),
-                export.node
-            ));
-        }
+        self.explain(&mut plan, cluster, export);
         match (self.path(), &export.generation) {
             // All others are checked while they are read.
             (None, None) => {
@@ -312,6 +323,21 @@ impl ImportSource {
         }
         let name = self.expected_instance.as_ref().map_or(self.export.as_str(), InstanceName::as_str);
         locks.shared(LockName::Exports(&self.node)).shared(LockName::Export(name, &self.node))
+    }
+}
+
+impl InstanceAdd {
+    /// Returns the project that it names, if that exists.
+    pub fn requested_project(&self, cluster: &Cluster) -> Option<Uuid> {
+        cluster.project_named(self.project.as_ref()?).ok().map(|it| it.uuid)
+    }
+
+    /// Records the NICs that an import must lock.
+    pub fn expect_exported_nics(&mut self, cluster: &Cluster) {
+        let project = self.requested_project(cluster);
+        if let Some(source) = &mut self.source {
+            source.expect_nics(cluster, project);
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::draft::Draft;
 use crate::{
+    catalogue::Purpose,
     devices::{Device, DiskSettings},
     edit::Edit,
     hooks::timestamp,
@@ -119,11 +120,11 @@ impl Operation for InstanceRestore {
     }
 
     fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
-        self.backup.inquiry(cluster, &self.instance)
+        self.backup.inquiry(cluster, &self.instance, Purpose::Restore)
     }
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
-        vec![KnownName::Backup(&mut self.instance, &mut self.backup)]
+        vec![KnownName::Backup(&mut self.instance, &mut self.backup, Purpose::Restore)]
     }
 
     fn locks(&self) -> Locks {
@@ -134,7 +135,7 @@ impl Operation for InstanceRestore {
         let cluster = given.cluster;
         let before = plan_parts::instance_reachable(cluster, &self.instance)?;
         plan_parts::refuse_up(before)?;
-        let (source, export) = self.backup.check(cluster, &self.instance)?;
+        let (source, export) = self.backup.check(cluster, &self.instance, Purpose::Restore)?;
         let secondary = plan_parts::secondary(before);
         secondary.iter().try_for_each(|node| lookup::node_with_disks(cluster, node).map(drop))?;
         let mut draft = Draft::new(given, before.clone(), secondary);
@@ -191,7 +192,7 @@ impl Operation for InstanceRestore {
     fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
         let cluster = examples::with_instance(examples::with_backups(), "web1", |it| it.up = false);
         let (instance, mut backup) = (examples::instance_name("web1"), BackupChoice::default());
-        backup.resolve(&cluster, &instance);
+        backup.resolve(&cluster, &instance, Purpose::Restore);
         vec![(
             cluster,
             examples::context(),

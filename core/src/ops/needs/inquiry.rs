@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
+    catalogue::Purpose,
     facts::NodeFacts,
     ganeti::{SourceCluster, SourceInstance},
     names::{InstanceName, NodeName},
@@ -22,7 +23,7 @@ pub enum Inquiry<'a> {
     /// The export from which a new instance is restored.
     Source(&'a mut InstanceAdd),
     /// A backup of an existing instance on a remote.
-    RemoteBackup(&'a mut ImportSource),
+    RemoteBackup(&'a mut ImportSource, Purpose),
     /// Ganeti's configuration, found through this node or the last known master.
     GanetiCluster {
         node: Option<&'a NodeName>,

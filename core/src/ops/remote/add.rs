@@ -12,7 +12,7 @@ use crate::{
         backup::{DAY_MS, Retention},
     },
     names::RemoteName,
-    offsite::{OffsiteChange, Remote},
+    offsite::{OffsiteChange, Remote, RemoteState},
     ops::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
         Submitter, examples, plan_parts,
@@ -92,6 +92,7 @@ impl Operation for RemoteAdd {
             added_ms: given.context.now_ms,
             saved_ms: None,
             pruned_ms: None,
+            state: RemoteState::default(),
         };
         settings::reachable(cluster, &self.settings.apply(cluster, defaults)?)
     }
@@ -102,7 +103,7 @@ impl Operation for RemoteAdd {
             plan.warnings
                 .push(format!("this cluster only reads it until you run gnt-backup remote take-over {name}"));
         }
-        plan.harmless(settings::call(remote, RemoteTask::Open { creates: self.create }))
+        plan.harmless(settings::call(remote, RemoteTask::Open { creates: self.create, uploads: Vec::new() }))
             .edit(Edit::Offsite { change: OffsiteChange::RemotePut(Box::new(remote.clone())) })
     }
 

@@ -7,4 +7,4 @@ pub(super) mod prune;
 pub(super) mod remove;
 pub(super) mod save;
 pub(super) mod settings;
-pub(super) mod task;
+mod task;

@@ -9,10 +9,10 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::RemoteName,
-    offsite::{OffsiteChange, Remote},
+    offsite::{OffsiteChange, Remote, TakeOver},
     ops::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, examples,
+        Submitter, examples, plan_parts,
     },
 };
 
@@ -26,6 +26,23 @@ impl RemoteModify {
     fn changes_access(&self) -> bool {
         let RemoteSettings { location, secrets_id, node, read_only, .. } = &self.settings;
         location.is_some() || secrets_id.is_some() || node.is_some() || *read_only == Some(false)
+    }
+}
+
+fn take_over(given: CheckInput<'_>, remote: &Remote) -> TakeOver {
+    let offsite = &given.cluster.offsite;
+    let restored = offsite
+        .histories
+        .values()
+        .filter(|it| it.heads.get(&remote.uuid).is_some_and(|head| head.is_restored));
+    TakeOver {
+        cluster: given.cluster.uuid,
+        claim: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
+        // A writer that has not noticed the other take-over yet reverses it too.
+        is_reversal: remote.state.is_superseded || !remote.is_read_only,
+        last_claim: remote.state.claim,
+        restored: restored.filter_map(|it| offsite.upload(it.instance, remote.uuid)).collect(),
+        now_ms: given.context.now_ms,
     }
 }
 
@@ -69,16 +86,33 @@ impl Operation for RemoteModify {
         if self.changes_access() { settings::reachable(given.cluster, &after) } else { Ok(after) }
     }
 
-    fn plan(&self, _given: CheckInput<'_>, remote: &Remote) -> Plan {
-        let test = self.changes_access().then(|| settings::call(remote, RemoteTask::Open { creates: false }));
-        let change = OffsiteChange::RemotePut(Box::new(remote.clone()));
-        test.into_iter().fold(Plan::new(), Plan::harmless).edit(Edit::Offsite { change })
+    fn plan(&self, given: CheckInput<'_>, remote: &Remote) -> Plan {
+        let cluster = given.cluster;
+        let mut plan =
+            Plan::new().edit(Edit::Offsite { change: OffsiteChange::RemotePut(Box::new(remote.clone())) });
+        if self.changes_access() {
+            let has_moved = cluster.offsite.remotes[&self.name].location != remote.location;
+            let uploads = if has_moved { cluster.offsite.uploads(cluster.uuid, remote) } else { Vec::new() };
+            plan = plan.harmless(settings::call(remote, RemoteTask::Open { creates: false, uploads }));
+        }
+        if self.settings.read_only == Some(false) {
+            let request = take_over(given, &cluster.offsite.remotes[&self.name]);
+            let change =
+                OffsiteChange::TakenOver { remote: self.name.clone(), claim: request.claim, sequence: 0 };
+            // A claim whose job fails makes every cluster read-only, until a take-over succeeds.
+            plan = plan
+                .last(settings::call(remote, RemoteTask::TakeOver { request }))
+                .edit(Edit::Offsite { change });
+        }
+        plan
     }
 
     fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
         let settings =
             RemoteSettings { node: Some(examples::node_name("node3")), ..RemoteSettings::default() };
         let op = RemoteModify { name: examples::remote_name(), settings };
-        vec![(examples::with_remote(), examples::context(), op)]
+        let settings = RemoteSettings { read_only: Some(false), ..RemoteSettings::default() };
+        let take_over = RemoteModify { name: examples::remote_name(), settings };
+        [op, take_over].map(|op| (examples::with_remote(), examples::context(), op)).into()
     }
 }

@@ -55,13 +55,25 @@ impl Operation for RemotePrune {
         if remote.is_append_only {
             return Err(Refusal::wrong_state(format!("remote {} is append-only", self.name)));
         }
+        if let Some(damage) = remote.state.damage.as_ref().filter(|_| self.forget.is_empty()) {
+            return Err(Refusal::wrong_state(format!(
+                "an expired backup may be the last one that is whole, until gnt-backup remote check disproves this: {}",
+                damage.error
+            )));
+        }
         settings::reachable(given.cluster, remote)
     }
 
     fn plan(&self, given: CheckInput<'_>, remote: &Remote) -> Plan {
         let (cluster, now_ms) = (given.cluster.uuid, given.context.now_ms);
-        let task =
-            RemoteTask::Prune { cluster, retention: remote.retention, forget: self.forget.clone(), now_ms };
+        let task = RemoteTask::Prune {
+            cluster,
+            retention: remote.retention,
+            forget: self.forget.clone(),
+            now_ms,
+            claim: remote.state.claim,
+            uploads: given.cluster.offsite.uploads(cluster, remote),
+        };
         let plan = Plan::new().harmless(settings::call(remote, task));
         let change = OffsiteChange::Pruned(self.name.clone(), now_ms);
         if self.forget.is_empty() { plan.edit(Edit::Offsite { change }) } else { plan }

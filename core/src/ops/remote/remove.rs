@@ -50,14 +50,9 @@ impl Operation for RemoteRemove {
 
     fn plan(&self, given: CheckInput<'_>, &Remote { uuid: remote, .. }: &Remote) -> Plan {
         let used = given.cluster.offsite.histories.values().filter(|it| it.uploaded_ms.contains_key(&remote));
-        used.map(|it| OffsiteChange::Uploaded {
-            instance: it.instance,
-            remote,
-            created_ms: None,
-            generation: 0,
-        })
-        .chain([OffsiteChange::RemoteRemove(self.name.clone())])
-        .fold(Plan::new(), |plan, change| plan.edit(Edit::Offsite { change }))
+        used.map(|it| OffsiteChange::forgotten(it.instance, remote))
+            .chain([OffsiteChange::RemoteRemove(self.name.clone())])
+            .fold(Plan::new(), |plan, change| plan.edit(Edit::Offsite { change }))
     }
 
     fn examples() -> Vec<(Cluster, SubmitContext, Self)> {

@@ -56,16 +56,11 @@ impl Operation for RemoteSave {
 
     fn plan(&self, given: CheckInput<'_>, remote: &Remote) -> Plan {
         let (cluster, created_ms) = (given.cluster.uuid, given.context.now_ms);
-        let (id, name) = (plan_parts::fresh_uuid(given, plan_parts::OBJECT), given.cluster.name.to_string());
+        let id = plan_parts::fresh_uuid(given, plan_parts::OBJECT);
         let label = Label {
-            cluster,
-            id,
-            owner: cluster,
-            name,
-            project: None,
-            generation: 0,
             created_ms,
-            size_mib: 0,
+            claim: remote.state.claim,
+            ..Label::new(cluster, id, cluster, given.cluster.name.as_str())
         };
         let send = OffsiteCall::SendConfiguration { node: remote.node.clone(), remote: self.name.clone() };
         Plan::new()

@@ -1,6 +1,7 @@
 //! Reads the manifest of an import from a path or a remote, so that the job can lock and check what it describes.
 
 use muster_core::{
+    catalogue::Purpose,
     model::{Cluster, backup::manifest},
     ops::InstanceAdd,
     text::visible_line,
@@ -15,9 +16,12 @@ pub(super) async fn read_source(
     cluster: &Cluster,
     add: &mut InstanceAdd,
 ) -> Result<(), Status> {
+    let project = add.requested_project(cluster);
     let Some(source) = &mut add.source else { return Ok(()) };
     if source.remote.is_some() {
-        return offsite::read_backup(term, cluster, source, true).await.map(|()| source.expect_nics(cluster));
+        return offsite::read_backup(term, cluster, source, Purpose::Import { project })
+            .await
+            .map(|()| source.expect_nics(cluster, project));
     }
     let handle = &term.handle;
     records::prepare(handle, cluster, &source.node, &source.export, None).await;
@@ -45,6 +49,6 @@ pub(super) async fn read_source(
     let export = manifest::parse(&read.manifest, &node, path.as_str());
     source.found =
         Some(Box::new(export.map_err(|why| refuse(&format!("invalid manifest in {path}: {why}")))?));
-    source.expect_nics(cluster);
+    source.expect_nics(cluster, project);
     Ok(())
 }

@@ -32,7 +32,9 @@ pub(super) async fn complete(term: &LeaderState, cluster: &Cluster, op: &mut Op)
             records::prepare(handle, cluster, node, instance.as_str(), context).await
         }
         Some(Inquiry::Source(add)) => import::read_source(term, cluster, add).await?,
-        Some(Inquiry::RemoteBackup(source)) => offsite::read_backup(term, cluster, source, false).await?,
+        Some(Inquiry::RemoteBackup(source, purpose)) => {
+            offsite::read_backup(term, cluster, source, purpose).await?
+        }
         Some(Inquiry::GanetiCluster { node, found, advice }) => {
             *found = ganeti.configuration(node).await.map_err(|why| refuse(format!("{why}; {advice}")))?;
         }

@@ -5,30 +5,39 @@ use std::collections::BTreeSet;
 use muster_core::{hooks::timestamp, model::Cluster, problems::Key, verify::VerifyCode};
 
 use super::findings::{Findings, listed};
-use crate::leader::{backups::BackupStatus, state::LeaderState};
+use crate::leader::{
+    backup_tasks::{self, BackupStatus, Decided, Scope},
+    state::LeaderState,
+};
 
 pub(super) fn backup_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findings) {
-    for entry in term.backups.survey(&term.handle, &term.watcher, cluster) {
-        let problem = match entry.status {
+    for Decided { task, status, detail, .. } in backup_tasks::survey(term, cluster, Scope::Schedules) {
+        let (Some(name), Some(instance), Some(uuid)) =
+            (&task.key.schedule, &task.instance, task.key.instance)
+        else {
+            continue;
+        };
+        let problem = match status {
             BackupStatus::Failed => "has failed".to_owned(),
             BackupStatus::Missed => {
-                format!("has been due since {}", timestamp(entry.due_ms).replace(".000", ""))
+                format!("has been due since {}", timestamp(task.due_ms.unwrap_or(0)).replace(".000", ""))
             }
             BackupStatus::Ok | BackupStatus::New => continue,
             BackupStatus::Waiting | BackupStatus::Running => {
-                // A new master does not know that earlier attempts have failed.
-                findings.unchecked.insert(Key::Instance(VerifyCode::InstanceBackup, entry.instance.uuid));
+                // An overdue backup has not recovered yet when its job starts.
+                findings.unchecked.insert(Key::Instance(VerifyCode::InstanceBackup, uuid));
                 continue;
             }
         };
         findings.error(
             "instance",
-            &entry.instance.name,
+            instance,
             VerifyCode::InstanceBackup,
-            format!("the backup of schedule {} {problem}: {}", entry.name, entry.detail),
+            format!("the backup of schedule {name} {problem}: {detail}"),
         );
-        findings.last().depends_on = Some(cluster.backup_schedules[entry.name].node.clone());
+        findings.last().depends_on = Some(cluster.backup_schedules[name].node.clone());
     }
+    super::exports::recorded_damage(cluster, findings);
     for instance in cluster.instances.values() {
         if let Some(text) = cluster.colocated_backups(instance) {
             findings.warning("instance", &instance.name, VerifyCode::BackupNode, text);

@@ -1,4 +1,4 @@
-//! Backups whose files are gone.
+//! Backups whose files are gone or damaged.
 
 use std::collections::BTreeMap;
 
@@ -39,4 +39,18 @@ pub(crate) fn recorded_losses(cluster: &Cluster, findings: &mut Findings) {
         by_node.entry(&export.node).or_default().push(export);
     }
     by_node.into_iter().for_each(|(node, missing)| missing_exports(node, missing.into_iter(), findings));
+}
+
+/// Reports those that have failed a checksum, and passed no verification since.
+pub(super) fn recorded_damage(cluster: &Cluster, findings: &mut Findings) {
+    let mut by_node = BTreeMap::<_, Vec<_>>::new();
+    for export in cluster.exports.values().filter(|it| it.is_damaged && !it.is_missing) {
+        by_node.entry(&export.node).or_default().push(export);
+    }
+    for (node, damaged) in by_node {
+        if let Some(text) = described("backups that have failed a checksum", damaged.into_iter()) {
+            let text = format!("{text}; remove them, or repair their files and run gnt-backup verify");
+            findings.error("node", node, VerifyCode::NodeExport, text);
+        }
+    }
 }

@@ -2,13 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::{model::Cluster, ops::TaskKind, problems::Key, verify::VerifyCode};
+use muster_core::{model::Cluster, offsite::TaskKind, problems::Key, verify::VerifyCode};
 
 use super::findings::Findings;
-use crate::leader::{backups::BackupStatus, offsite, state::LeaderState};
+use crate::leader::{
+    backup_tasks::{self, BackupStatus, Decided, Scope},
+    state::LeaderState,
+};
 
 pub(super) fn offsite_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findings) {
-    for task in offsite::survey(term, cluster) {
+    for Decided { task, status, detail, .. } in backup_tasks::survey(term, cluster, Scope::Offsite) {
+        // The check's finding covers all uploads that only wait for the remote's repair.
+        let is_damaged =
+            task.key.remote.as_ref().is_some_and(|name| cluster.offsite.remotes[name].state.damage.is_some());
+        if is_damaged && task.key.kind == TaskKind::Upload && task.next.is_none() {
+            continue;
+        }
         let remote = task.remote.as_ref().map_or("", |it| it.as_str());
         // The backup of a removed instance must not be reported to the team of a namesake.
         let instance = task
@@ -26,14 +35,16 @@ pub(super) fn offsite_findings(term: &LeaderState, cluster: &Cluster, findings: 
             (TaskKind::Save, _) => {
                 (VerifyCode::ClusterRemote, format!("the upload of the configuration to remote {remote}"))
             }
+            (TaskKind::Backup, _) => continue,
+            (TaskKind::Check, _) => (VerifyCode::ClusterRemote, format!("the check of remote {remote}")),
             (TaskKind::Prune, _) => (VerifyCode::ClusterRemote, format!("the pruning of remote {remote}")),
         };
-        let text = match task.status {
-            BackupStatus::Failed => format!("{what} has failed: {}", task.detail),
-            BackupStatus::Missed => format!("{what} is overdue: {}", task.detail),
+        let text = match status {
+            BackupStatus::Failed => format!("{what} has failed: {detail}"),
+            BackupStatus::Missed => format!("{what} is overdue: {detail}"),
             BackupStatus::Ok | BackupStatus::New => continue,
             BackupStatus::Waiting | BackupStatus::Running => {
-                // A new master does not know that earlier attempts have failed.
+                // An overdue task has not recovered yet when its job starts.
                 findings
                     .unchecked
                     .insert(instance.map_or(Key::Cluster(code), |it| Key::Instance(code, it.uuid)));
@@ -47,7 +58,12 @@ pub(super) fn offsite_findings(term: &LeaderState, cluster: &Cluster, findings: 
         findings.last().depends_on = task.next.map(|it| it.node);
     }
     let used = BTreeSet::from_iter(cluster.backup_schedules.values().filter_map(|it| it.remote.as_ref()));
-    for why in used.into_iter().filter_map(|name| cluster.offsite.writable(name).err()) {
-        findings.warning("cluster", &cluster.name, VerifyCode::ClusterRemote, why.message);
+    for remote in cluster.offsite.remotes.values() {
+        let Err(why) = cluster.offsite.writable(&remote.name) else { continue };
+        if remote.state.is_superseded {
+            findings.error("cluster", &cluster.name, VerifyCode::ClusterRemote, why.message);
+        } else if used.contains(&remote.name) {
+            findings.warning("cluster", &cluster.name, VerifyCode::ClusterRemote, why.message);
+        }
     }
 }

@@ -1,13 +1,18 @@
 //! Supplies the secrets of remotes, and reads their backups through a node.
 
+use std::{collections::BTreeSet, sync::Arc};
+
 use muster_core::{
     calls::{Call, RemoteTask},
-    model::{Cluster, backup::Record},
+    catalogue::{Purpose, evidence},
+    engine::{Input, Job},
+    model::Cluster,
     names::{InstanceName, NodeName},
-    offsite::{Remote, RemoteAccess, SnapshotId, Wanted},
+    offsite::{Listing, Remote, RemoteAccess, Selection, SnapshotId},
     ops::ImportSource,
     text::visible_line,
 };
+use muster_host::{error_chain, wall_clock_ms};
 use muster_proto::{convert::offsite, v1};
 use tonic::Status;
 
@@ -29,7 +34,7 @@ pub(crate) fn add_secrets(term: &LeaderState, call: &mut Call) -> Result<(), Str
     let cluster = term.handle.view.cluster().ok_or("there is no cluster")?;
     let present = match task {
         // It tests secrets that are not committed yet.
-        Some(RemoteTask::Open { .. }) => return unlock(term, remote),
+        Some(RemoteTask::Open { .. } | RemoteTask::TakeOver { .. }) => return unlock(term, remote),
         Some(RemoteTask::Upload { .. } | RemoteTask::SaveConfiguration { .. } | RemoteTask::Prune { .. }) => {
             cluster.offsite.writable(&remote.name)
         }
@@ -49,31 +54,25 @@ fn unreadable(remote: &Remote, why: &str) -> Status {
 async fn query(
     term: &LeaderState,
     (remote, node): (&Remote, &NodeName),
-    tags: Vec<String>,
+    selection: Selection,
     record: Option<SnapshotId>,
 ) -> Result<v1::QueryRemoteResponse, Status> {
     let mut access = remote.access();
     unlock(term, &mut access).map_err(|why| unreadable(remote, &why))?;
-    let asked = async {
-        term.handle.nodes.node(node)?.query_remote(offsite::write_query(*access, tags, record)).await
-    };
+    let request = offsite::write_query(*access, selection, record);
+    let needs_lineage = remote.state.claim.is_some();
+    let asked = async { term.handle.nodes.node(node)?.query_remote(request, needs_lineage).await };
     asked.await.map_err(|error| unreadable(remote, &format!("{node}: {error}")))
 }
 
-fn wanted<'a>(cluster: &Cluster, name: &'a str) -> Wanted<'a> {
-    let owner = InstanceName::parse(name).ok().and_then(|it| cluster.instances.get(&it)).map(|it| it.uuid);
-    Wanted { name, owner, allows_namesake: true, generation: None }
-}
-
-/// Lists the backups on a remote: all, or those that an instance's name can mean.
+/// Lists some backups on a remote, through a node.
 pub(crate) async fn list(
     term: &LeaderState,
-    cluster: &Cluster,
     remote: &Remote,
-    instance: Option<&InstanceName>,
-) -> Result<v1::RemoteBackups, Status> {
-    let tags = instance.map(|it| wanted(cluster, it.meant(&cluster.instances).unwrap_or(it).as_str()).tags());
-    Ok(query(term, (remote, &remote.node), tags.unwrap_or_default(), None).await?.list.unwrap_or_default())
+    node: &NodeName,
+    selection: Selection,
+) -> Result<Listing, Status> {
+    Ok(offsite::read_backups(query(term, (remote, node), selection, None).await?.list.unwrap_or_default())?)
 }
 
 /// Finds the backup that a source means, and reads its record. The job reports a remote that does not exist.
@@ -81,31 +80,33 @@ pub(crate) async fn read_backup(
     term: &LeaderState,
     cluster: &Cluster,
     source: &mut ImportSource,
-    allows_namesake: bool,
+    purpose: Purpose,
 ) -> Result<(), Status> {
     let Some(remote) = source.remote.as_ref().and_then(|it| cluster.offsite.remotes.get(it)) else {
         return Ok(());
     };
-    let wanted = Wanted { allows_namesake, generation: source.generation, ..wanted(cluster, &source.export) };
-    let listed = query(term, (remote, &source.node), wanted.tags(), None).await?.list.unwrap_or_default();
-    // The newest backup may be among them.
-    if listed.unknown > 0 && wanted.generation.is_none() {
-        return Err(unreadable(
-            remote,
-            "a newer release wrote some of these backups: use it, or name a generation",
-        ));
+    let holder = InstanceName::parse(&source.export).ok().and_then(|name| cluster.instances.get(&name));
+    let selection =
+        Selection { follows_owners: true, ..Selection::named(&source.export, holder.map(|it| it.uuid)) };
+    let listing = list(term, remote, &source.node, selection).await?;
+    if let Some(loss) = holder.and_then(|it| evidence::of_listing(cluster, remote, it, &listing)) {
+        term.handle.answer(Input::RemoteListed(Box::new(loss))).await;
     }
-    let backup = wanted.choose(offsite::read_backups(listed)?).map_err(|why| {
-        unreadable(remote, &format!("{why}; see gnt-backup remote backups {}", remote.name))
-    })?;
-    let record = query(term, (remote, &source.node), Vec::new(), Some(backup.snapshot)).await?.record;
-    let (mut export, segments) = Record::parse(&record, &source.node, remote.location.as_str())
-        .map_err(|why| unreadable(remote, &format!("invalid record of backup {}: {why}", backup.label.id)))?;
-    export.owner = Some(backup.label.owner);
-    export.project = cluster
-        .owner_of(&export)
-        .map(|it| it.project)
-        .or(backup.label.project.filter(|it| cluster.project(*it).is_some()));
-    (source.found, source.stored) = (Some(Box::new(export)), backup.data.map(|data| (data, segments)));
-    Ok(())
+    let (backup, listed) =
+        source.choose(cluster, remote, &listing, purpose).map_err(|why| unreadable(remote, &why.message))?;
+    let record = query(term, (remote, &source.node), Selection::default(), Some(backup.snapshot.clone()))
+        .await?
+        .record;
+    source
+        .accept(cluster, backup, listed, &record, remote)
+        .map_err(|why| unreadable(remote, &format!("invalid record of backup {}: {why}", backup.label.id)))
+}
+
+/// Deletes the stored secrets that neither a remote nor one of these unfinished jobs uses.
+pub(crate) async fn drop_unused_secrets(term: &LeaderState, cluster: &Cluster, jobs: &[Arc<Job>]) {
+    let named = jobs.iter().filter_map(|job| job.submission.op.properties().remote_secrets);
+    let used = BTreeSet::from_iter(named.chain(cluster.offsite.remotes.values().map(|it| it.secrets_id)));
+    if let Err(error) = term.authority.drop_remote_secrets(|id| used.contains(&id), wall_clock_ms()).await {
+        tracing::debug!(error = error_chain(&error), "could not drop the unused secrets of remotes yet");
+    }
 }

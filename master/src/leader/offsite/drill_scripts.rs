@@ -9,10 +9,7 @@ use muster_core::{
 };
 use muster_host::wall_clock_ms;
 
-use crate::{
-    leader::{cluster_handle::ClusterHandle, reconcile::objection_text},
-    nodes::RunHooks,
-};
+use crate::{leader::cluster_handle::ClusterHandle, nodes::RunHooks};
 
 /// Carries out [`muster_core::calls::OffsiteCall::RunDrillScripts`].
 pub(crate) async fn run_drill_scripts(
@@ -31,9 +28,7 @@ pub(crate) async fn run_drill_scripts(
         return Err("the node has not reported the result of the scripts".to_owned());
     };
     match result.scripts.into_iter().find(|script| script.outcome != ScriptOutcome::Passed) {
-        Some(script) => {
-            Err(visible_line(&objection_text(&Objection { node, script: Some(script), reason: None })))
-        }
+        Some(script) => Err(visible_line(&Objection { node, script: Some(script), reason: None }.line())),
         None => result.failure.map_or(Ok(Output::default()), Err),
     }
 }

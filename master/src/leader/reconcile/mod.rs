@@ -19,7 +19,7 @@ mod timer;
 pub(crate) use self::{
     backoff::{Backoff, Schedule},
     busy::{BusyInstances, occupies},
-    outcome::{objection_text, outcome},
+    outcome::outcome,
     states::{NodeStates, ask_again, fresh_states},
     submit::{Submitter, routine, urgent},
     timer::{Timer, millis},

@@ -18,7 +18,7 @@ use muster_host::wall_clock_ms;
 
 use super::readiness::pause;
 use crate::{
-    leader::{cluster_handle::ClusterHandle, reconcile::objection_text},
+    leader::cluster_handle::ClusterHandle,
     nodes::{OnProgress, RunHooks},
 };
 
@@ -117,8 +117,7 @@ impl ScriptRun<'_> {
             .filter(|it| it.total_bytes > 0)
             .map(|it| format!("; see {}", it.path))
             .collect::<String>();
-        let text = objection_text(&Objection { node: self.node.clone(), script: Some(script), reason: None })
-            + &paths;
+        let text = Objection { node: self.node.clone(), script: Some(script), reason: None }.line() + &paths;
         let text = visible_line(&text);
         if is_interrupted { Ok(Some(text)) } else { Err(text) }
     }

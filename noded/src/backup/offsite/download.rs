@@ -3,6 +3,7 @@
 use std::{cell::RefCell, collections::BTreeMap, io::Read};
 
 use muster_core::{
+    catalogue::evidence::BACKUP_DAMAGED,
     model::Export,
     offsite::{RemoteAccess, Segments, SnapshotId},
 };
@@ -22,7 +23,7 @@ use crate::{
 };
 
 fn damaged(why: &str) -> BackupError {
-    BackupError::Refused(format!("the backup is damaged: {why}"))
+    BackupError::Refused(format!("{BACKUP_DAMAGED}: {why}"))
 }
 
 /// Passes on the segments in an archive. Each is checked before its use, and their completeness at the end.

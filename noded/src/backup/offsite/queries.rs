@@ -2,7 +2,7 @@
 
 use muster_core::{
     model::backup::Record,
-    offsite::{Catalog, RemoteAccess, SnapshotId},
+    offsite::{Listing, RemoteAccess, Selection, SnapshotId},
 };
 use muster_host::lock;
 
@@ -11,13 +11,14 @@ use crate::{backup::Result, cancel::Cancel, restic::Workspace};
 
 const RECORDS_MAX: usize = 32;
 
-pub(crate) fn catalog(
+pub(crate) fn list(
     workspace: &Workspace,
     remote: &RemoteAccess,
-    tags: &[String],
+    selection: &Selection,
     cancel: &Cancel,
-) -> Result<Catalog> {
-    Restic::new(workspace, remote, cancel)?.catalog(tags)
+) -> Result<Listing> {
+    let (catalog, unread) = Restic::new(workspace, remote, cancel)?.catalog()?;
+    Ok(catalog.list(selection, unread.len()))
 }
 
 pub(crate) fn record(

@@ -3,13 +3,14 @@
 use std::{
     collections::BTreeSet,
     fs::{self, File},
-    io::{Read, Seek},
+    io::{Read, Seek, Write},
     path::Path,
     time::Duration,
 };
 
-use muster_core::offsite::{Backend, Catalog, RemoteAccess, SnapshotId};
+use muster_core::offsite::{Backend, Catalog, Claim, Label, RemoteAccess, SnapshotId};
 use muster_host::{Command, MODE_PRIVATE, OpenFiles, failed, make_private_dir, write_atomic};
+use rustix::fs::{MemfdFlags, memfd_create};
 use tempfile::TempDir;
 
 use super::{
@@ -34,7 +35,7 @@ const LOCK_ATTEMPTS: u32 = 4;
 const LOCK_PAUSE: Duration = Duration::from_secs(2);
 
 pub(super) struct Restic<'a> {
-    remote: &'a RemoteAccess,
+    pub(super) remote: &'a RemoteAccess,
     pub(super) workspace: &'a Workspace,
     pub(super) cancel: &'a Cancel,
     /// A private directory in `run_dir`.
@@ -162,35 +163,65 @@ impl<'a> Restic<'a> {
     }
 
     /// Makes a snapshot of one file. Unlike a pipe, a file does not end early when this daemon dies.
-    pub(super) fn save(&self, name: &str, content: &File, tags: &str) -> Result<()> {
-        let words = ["backup", "--quiet", "--force", "--stdin", "--stdin-filename", name, "--tag", tags];
+    pub(super) fn save(&self, name: &str, content: &File, tags: &[String]) -> Result<()> {
+        let mut words = vec!["backup", "--quiet", "--force", "--stdin", "--stdin-filename", name];
+        words.extend(tags.iter().flat_map(|tags| ["--tag", tags]));
         self.while_locked(|| self.output(&words, Some(content))).map(drop)
     }
 
-    /// Lists the snapshots that have any of these tags. restic leaves out those that it cannot read, and still succeeds.
-    pub(super) fn catalog(&self, tags: &[String]) -> Result<Catalog> {
-        self.snapshots(&Vec::from_iter(tags.iter().flat_map(|tag| ["--tag", tag])))
+    pub(super) fn save_text(&self, name: &str, text: &str, tags: &[String]) -> Result<()> {
+        let write = || {
+            let mut file = File::from(memfd_create(name, MemfdFlags::CLOEXEC)?);
+            file.write_all(text.as_bytes()).map(|()| file)
+        };
+        self.save(name, &write().map_err(failed("write", Path::new(name)))?, tags)
+    }
+
+    /// Checks the repository without a lock, so that uploads go on and a reader can do it too.
+    pub(super) fn check(&self, reads_data: bool) -> Result<()> {
+        self.run(&["check", "--no-lock", &format!("--read-data={reads_data}")]).map(drop)
+    }
+
+    /// Lists the snapshots of a label's owner, or fails if its cluster is not the writer.
+    pub(super) fn writer_catalog(&self, label: &Label) -> Result<Catalog> {
+        let catalog =
+            self.snapshots(&["--tag", &format!("owner={}", label.owner), "--tag", &Claim::tag()])?;
+        if catalog.require_writer(label.cluster, label.claim).is_ok() {
+            return Ok(catalog);
+        }
+        // Its own claim may merely have been unreadable.
+        let catalog = self.complete_catalog()?;
+        catalog.require_writer(label.cluster, label.claim).map_err(BackupError::Refused)?;
+        Ok(catalog)
+    }
+
+    /// Lists all snapshots, and the files that restic has left out: it skips what it cannot read, and still succeeds.
+    pub(super) fn catalog(&self) -> Result<(Catalog, Vec<SnapshotId>)> {
+        // The files come first, so that another cluster's upload in between does not count as unread.
+        let files = self.snapshot_files()?;
+        let catalog = self.snapshots(&[])?;
+        let skipped = catalog.unread(&files);
+        if skipped.is_empty() {
+            return Ok((catalog, Vec::new()));
+        }
+        for snapshot in skipped {
+            self.workspace.evict(snapshot)?;
+        }
+        // A prune may have deleted them meanwhile.
+        let files = self.snapshot_files()?;
+        let catalog = self.snapshots(&[])?;
+        let unread = catalog.unread(&files).into_iter().cloned().collect();
+        Ok((catalog, unread))
     }
 
     /// Lists all snapshots, or fails. Without its record, the data of a good backup looks abandoned.
     pub(super) fn complete_catalog(&self) -> Result<Catalog> {
-        // The files come first, so that another cluster's upload in between does not count as unread.
-        let files = self.snapshot_files()?;
-        let mut catalog = self.snapshots(&[])?;
-        let skipped = catalog.unread(&files);
-        if !skipped.is_empty() {
-            for snapshot in skipped {
-                self.workspace.evict(snapshot)?;
-            }
-            catalog = self.snapshots(&[])?;
-        }
-        let unread = catalog.unread(&files);
+        let (catalog, unread) = self.catalog()?;
         let Some(first) = unread.first() else { return Ok(catalog) };
         Err(BackupError::Refused(format!(
-            "restic cannot read {} of its {} snapshots, such as snapshots/{}, so nothing was deleted: try again, \
-             and repair the file if the error stays",
+            "restic cannot read {} of its snapshots, such as snapshots/{}, so nothing was changed: try again, and \
+             repair the file if the error stays",
             unread.len(),
-            files.len(),
             first.as_str()
         )))
     }

@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, fs::File};
 
 use muster_core::{
-    calls::RemoteTask,
-    offsite::{Catalog, Kind, RemoteAccess, SnapshotId},
+    calls::{Output, RemoteTask},
+    offsite::{Catalog, Kind, Label, RemoteAccess, SnapshotId, TakeOver, Upload},
 };
 use muster_host::{failed, remove_file};
 use uuid::Uuid;
@@ -26,53 +26,91 @@ pub(in crate::backup) fn perform(
     remote: &RemoteAccess,
     what: &RemoteTask,
     task: Task<'_>,
-) -> Result<()> {
+) -> Result<Output> {
     let restic = Restic::new(&on.restic, remote, task.cancel)?.limited(task.bandwidth);
+    let mut output = Output::default();
     match what {
-        RemoteTask::Open { creates } => match restic.run(&["cat", "--no-lock", "config"]) {
-            Err(BackupError::Restic { cause: Some(Cause::Absent), .. }) if *creates => {
-                restic.run(&["init"]).map(drop)
+        RemoteTask::Open { creates, uploads } => open(&restic, *creates, uploads)?,
+        RemoteTask::TakeOver { request } => output.highest_sequence = take_over(&restic, request)?,
+        RemoteTask::Upload { directory, name, label, verifies } => {
+            let directory = Directory::own(&on.backup_path(*directory))?;
+            let uploaded = upload(&restic, (&directory, name), label, *verifies, task.tell);
+            uploaded.map_err(|error| directory.blame(name, error))?;
+        }
+        RemoteTask::SaveConfiguration { label } => save_configuration(&restic, remote, label)?,
+        RemoteTask::Check { reads_data, uploads, accepts_loss } => {
+            let catalog = restic.complete_catalog()?;
+            restic.check(*reads_data)?;
+            catalog.require_data(None).map_err(BackupError::Refused)?;
+            if !accepts_loss {
+                catalog
+                    .require_uploads(uploads)
+                    .map_err(|why| BackupError::Refused(format!("{why}; {LOSS_ADVICE}")))?;
             }
-            opened => opened.map(drop),
-        },
-        RemoteTask::Upload { directory, name, label } => {
-            upload(&restic, (&Directory::own(&on.backup_path(*directory))?, name), label, task.tell)
+            output.dropped_uploads = catalog.lost(uploads).iter().map(|it| it.owner).collect();
         }
-        RemoteTask::SaveConfiguration { label } => {
-            let path = on.restic.staged(&remote.name);
-            let archive = File::open(&path).map_err(failed("open", &path))?;
-            remove_file(&path)?;
-            restic.save(CONFIGURATION_FILE, &archive, &label.tags(&Kind::Configuration))
-        }
-        RemoteTask::Check { reads_data } => check(&restic, &restic.complete_catalog()?, *reads_data),
-        RemoteTask::Prune { forget, .. } if !forget.is_empty() => {
-            delete(&restic, named(&restic.complete_catalog()?, forget)?)
-        }
-        RemoteTask::Prune { cluster, retention, now_ms, .. } => {
-            let catalog = restic.complete_catalog()?.of_cluster(*cluster);
-            let expired = catalog.expired(*cluster, *retention);
+        RemoteTask::Prune { cluster, retention, forget, now_ms, claim, uploads } => {
+            let catalog = restic.complete_catalog()?;
+            catalog.require_writer(*cluster, *claim).map_err(BackupError::Refused)?;
+            if !forget.is_empty() {
+                delete(&restic, named(&catalog, forget)?)?;
+                output.dropped_uploads = catalog.dropped_with(forget, uploads);
+                return Ok(output);
+            }
+            // An expired backup may be the last one that is whole.
+            catalog
+                .require_uploads(uploads)
+                .map_err(|why| BackupError::Refused(format!("{why}; {LOSS_ADVICE}")))?;
+            let expired = catalog.expired(*cluster, *retention, uploads);
             if !expired.is_empty() {
-                // An expired backup may be the last one that is whole.
-                check(&restic, &catalog, false)?;
+                restic.check(false)?;
+                catalog.require_data(Some(*cluster)).map_err(BackupError::Refused)?;
             }
-            let [records, mut data] = catalog.snapshots(|it| expired.contains(&it.id));
+            let [records, mut data] =
+                catalog.snapshots(|it| it.cluster == *cluster && expired.contains(&it.id));
             data.extend(catalog.abandoned(*cluster, *now_ms));
-            delete(&restic, [records, data])
+            delete(&restic, [records, data])?;
         }
     }
+    Ok(output)
 }
 
-/// Checks the repository without a lock, so that uploads go on and a reader can do it too.
-fn check(restic: &Restic<'_>, catalog: &Catalog, reads_data: bool) -> Result<()> {
-    restic.run(&["check", "--no-lock", &format!("--read-data={reads_data}")])?;
-    let mut lost =
-        catalog.broken.iter().filter(|(_, label)| catalog.backups.iter().all(|it| it.label.id != label.id));
-    lost.next().map_or(Ok(()), |(_, it)| {
-        Err(BackupError::Refused(format!(
-            "the disks of generation {} of {} are gone: upload it again, or run gnt-backup remote prune --forget {}",
-            it.generation, it.name, it.id
-        )))
+const LOSS_ADVICE: &str = "upload them again, or run gnt-backup remote check --accept-loss";
+
+fn open(restic: &Restic<'_>, creates: bool, uploads: &[Upload]) -> Result<()> {
+    match restic.run(&["cat", "--no-lock", "config"]) {
+        Err(BackupError::Restic { cause: Some(Cause::Absent), .. }) if creates => restic.run(&["init"])?,
+        opened => opened?,
+    };
+    if uploads.is_empty() {
+        return Ok(());
+    }
+    restic.complete_catalog()?.require_uploads(uploads).map_err(|why| {
+        BackupError::Refused(format!("{why}; if this is another repository, add it as another remote"))
     })
+}
+
+/// Adds a claim, and returns the highest sequence number among the cluster's backups.
+fn take_over(restic: &Restic<'_>, request: &TakeOver) -> Result<u64> {
+    let catalog = restic.complete_catalog()?;
+    if let Some(claim) = catalog.claim_for(request) {
+        restic.save_text("take-over", &format!("{}\n", request.claim), &claim.tags())?;
+    }
+    // Another cluster may be doing the same.
+    restic.writer_catalog(&Label {
+        claim: Some(request.claim),
+        ..Label::new(request.cluster, request.claim, request.claim, "")
+    })?;
+    Ok(catalog.highest_sequence(request.cluster))
+}
+
+fn save_configuration(restic: &Restic<'_>, remote: &RemoteAccess, label: &Label) -> Result<()> {
+    let path = restic.workspace.staged(&remote.name);
+    let archive = File::open(&path).map_err(failed("open", &path))?;
+    remove_file(&path)?;
+    let earlier = restic.writer_catalog(label)?.highest_sequence(label.cluster);
+    let label = Label { sequence: Some(label.created_ms.max(earlier.saturating_add(1))), ..label.clone() };
+    restic.save(CONFIGURATION_FILE, &archive, &[label.tags(&Kind::Configuration)])
 }
 
 fn named<'a>(catalog: &'a Catalog, ids: &[Uuid]) -> Result<[BTreeSet<&'a SnapshotId>; 2]> {

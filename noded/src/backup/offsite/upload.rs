@@ -4,8 +4,7 @@
 //! makes a backup. The same behaviour gives checkpoints, from which an interrupted upload continues.
 
 use std::{
-    fs::File,
-    io::{BufRead, BufReader, Write},
+    io::{BufRead, BufReader},
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
@@ -16,10 +15,10 @@ use muster_core::{
     offsite::{Kind, Label, SnapshotId},
 };
 use muster_host::lock;
-use rustix::fs::{MemfdFlags, memfd_create};
 use serde::Deserialize;
 
 use super::{
+    download,
     fuse::{self, Round},
     process::read_error,
     restic::Restic,
@@ -98,14 +97,18 @@ impl Upload<'_> {
 }
 
 /// Uploads a generation, unless the remote has it.
+///
+/// restic stores no data that its index lists, even if that is lost. With `verifies`, the upload therefore reads all of the
+/// generation, and then all of it back, before it writes the record.
 pub(super) fn upload(
     restic: &Restic<'_>,
     (directory, name): (&Directory, &GenerationName),
     label: &Label,
+    verifies: bool,
     tell: ProgressFn<'_>,
 ) -> Result<()> {
-    let catalog = restic.catalog(&[format!("owner={}", label.owner)])?;
-    if catalog.backups.iter().any(|it| it.label.id == label.id) {
+    let catalog = restic.writer_catalog(label)?;
+    if !verifies && catalog.backups.iter().any(|it| it.label.id == label.id && !it.is_superseded) {
         return Ok(());
     }
     let (manifest, sizes) = generations::read_manifest(directory, name)?;
@@ -118,17 +121,18 @@ pub(super) fn upload(
         )
     };
     let disks = sizes.into_iter().enumerate().map(disk).collect::<Result<Vec<_>>>()?;
-    let record = record(&manifest, &disks)
+    let summaries = Vec::from_iter(disks.iter().map(|disk| (disk.bytes, disk.summary())));
+    let record = Record::write(&manifest, summaries.iter().map(|(_, segments)| segments.clone()).collect())
         .map_err(|error| BackupError::Refused(format!("cannot write the record: {error}")))?;
     let bytes = disks.iter().map(Disk::data_bytes).sum();
     let upload = Upload { restic, label, round: Arc::default(), bytes, begun: Instant::now(), tell };
     let _mounted = fuse::mount(restic.scratch.path(), disks, upload.round.clone())?;
-    let data = upload.all_rounds(catalog.parent(label).cloned())?;
-    restic.save(Record::FILE, &record, &label.tags(&Kind::Record(data)))
-}
-
-fn record(manifest: &str, disks: &[Disk]) -> std::io::Result<File> {
-    let mut file = File::from(memfd_create("record", MemfdFlags::CLOEXEC)?);
-    file.write_all(Record::write(manifest, disks.iter().map(Disk::summary).collect())?.as_bytes())?;
-    Ok(file)
+    let data = upload.all_rounds(catalog.parent(label).filter(|_| !verifies).cloned())?;
+    if verifies {
+        for (index, (length, segments)) in summaries.iter().enumerate() {
+            let sink = &mut |_, _: &[u8], _| check_cancel(restic.cancel);
+            download::read(restic.workspace, restic.remote, (data.clone(), index), *length, segments, sink)?;
+        }
+    }
+    restic.save_text(Record::FILE, &record, &[label.tags(&Kind::Record(data))])
 }

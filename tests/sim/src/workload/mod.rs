@@ -217,7 +217,7 @@ impl Simulation {
             .values()
             .map(|export| {
                 let mut source = ImportSource::new(export.node.clone(), export.instance.to_string());
-                source.expect_nics(cluster);
+                source.expect_nics(cluster, None);
                 source
             })
             .collect();

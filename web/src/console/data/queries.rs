@@ -249,7 +249,7 @@ impl Source {
         });
         let mut exports = or_full(found, full).await?.exports;
         exports.retain(|export| instance.is_none_or(|name| export.instance == name));
-        exports.sort_by_key(|export| std::cmp::Reverse(export.created_ms));
+        exports.sort_by_key(|export| std::cmp::Reverse(muster_client::backups::age(export)));
         Ok(exports)
     }
 

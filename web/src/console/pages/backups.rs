@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use maud::{Markup, html};
 use muster_client::{
+    backups,
     fields::byte_count,
     words::text::{counted, size},
 };
@@ -74,7 +75,7 @@ impl State<'_> {
 /// Returns the present instance that can be restored from a backup. Older releases recorded only a name.
 pub(super) fn protects(export: &ExportInfo) -> Option<&String> {
     let by_name = export.owner_uuid.is_none().then_some(&export.instance);
-    export.owner.as_ref().or(by_name).filter(|_| !export.missing)
+    export.owner.as_ref().or(by_name).filter(|_| backups::is_usable(export))
 }
 
 /// Lists the states by instance: failing schedules first, and then the instances without a backup.
@@ -86,7 +87,7 @@ fn states<'a>(
     let mut states: BTreeMap<&String, State<'_>> = BTreeMap::new();
     for export in exports {
         let state = states.entry(export.owner.as_ref().unwrap_or(&export.instance)).or_default();
-        let rank = |it: &&ExportInfo| (it.owner.is_some(), !it.missing, it.created_ms);
+        let rank = |it: &&ExportInfo| (it.owner.is_some(), backups::is_usable(it), backups::age(it));
         state.newest = state.newest.into_iter().chain([export]).max_by_key(rank);
     }
     for entry in schedules.iter().flat_map(|schedule| &schedule.backups) {
@@ -259,6 +260,7 @@ fn taken(export: &ExportInfo) -> Markup {
         (moment(export.created_ms))
         @if let Some(owner) = owner { " " (badge(Severity::Off, &owner)) }
         @if export.missing { " " (badge(Severity::Bad, "missing")) }
+        @else if !matches!(export.state.as_str(), "" | "sound") { " " (badge(Severity::Bad, &export.state)) }
     }
 }
 

@@ -91,7 +91,7 @@ fn an_import_with_a_further_disk_restores_the_store_from_its_own_image() {
     let export = BackupExport { no_shutdown: true, ..BackupExport::new(instance, node.clone()) };
     let cluster = committed(&export, &with_store());
     let mut source = ImportSource::new(node, "web1".to_owned());
-    source.expect_nics(&cluster);
+    source.expect_nics(&cluster, None);
     let disks = examples::devices(&["2:size=8"]);
     let op = InstanceAdd {
         disks,

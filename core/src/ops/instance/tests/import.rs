@@ -11,7 +11,7 @@ use crate::{
 
 fn import(cluster: &Cluster, node: &str, export: &str) -> InstanceAdd {
     let mut source = ImportSource::new(examples::node_name(node), export.to_owned());
-    source.expect_nics(cluster);
+    source.expect_nics(cluster, None);
     let add = examples::instance_add(DiskTemplate::File, None);
     InstanceAdd { disks: Vec::new(), os: None, source: Some(source), ..add }
 }
