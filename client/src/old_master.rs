@@ -54,7 +54,18 @@ pub(crate) async fn adapted(master: &Master, request: SubmitRequest) -> Result<S
     let request = translated(master, request).await?;
     require_release(master, "0.2.0", &request.operation.as_ref().map(new_fields).unwrap_or_default()).await?;
     require_release(master, "0.3.0", &fields_of_0_3_0(&request)).await?;
+    require_release(master, "0.4.0", &fields_of_0_4_0(&request)).await?;
     Ok(request)
+}
+
+/// Names the fields that are set, and that a master of 0.3.0 would skip.
+fn fields_of_0_4_0(request: &SubmitRequest) -> Vec<&'static str> {
+    match request.operation.as_ref().and_then(|it| it.operation.as_ref()) {
+        Some(Operation::InstanceRestore(op)) if !op.nodes.is_empty() => vec!["nodes"],
+        Some(Operation::InstanceRestore(op)) if !op.overwrite_disks.is_empty() => vec!["overwrite_disks"],
+        Some(Operation::RemoteCheck(op)) if op.accept_loss => vec!["accept_loss"],
+        _ => Vec::new(),
+    }
 }
 
 /// Names the fields that are set, and that a master of 0.2.0 would skip.

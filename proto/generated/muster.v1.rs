@@ -12536,6 +12536,12 @@ pub struct InstanceRestore {
     pub backup: ::core::option::Option<BackupChoice>,
     #[prost(message, optional, tag = "3")]
     pub placement: ::core::option::Option<PlacementOptions>,
+    /// Its primary node afterwards, and its secondary; empty if its nodes stay.
+    #[prost(string, repeated, tag = "4")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The disks that another disk of the backup may overwrite, by index, name or UUID.
+    #[prost(string, repeated, tag = "5")]
+    pub overwrite_disks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

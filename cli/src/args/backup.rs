@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 use muster_core::{
+    devices::DeviceRef,
     names::{InstanceName, NodeName, OsName, RemoteName, ScheduleName},
     ops::BackupChoice,
     storage::PoolName,
@@ -112,12 +113,19 @@ pub(crate) enum BackupOperation {
     /// Replace the disks of a stopped instance with those of a backup
     ///
     /// The instance keeps its UUID, NICs and addresses. Its old disks are deleted once the new ones are complete and verified.
+    /// --dry-run lists what becomes of each disk.
     Restore {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
         name: InstanceName,
         #[command(flatten)]
         backup: ChoiceFlags,
+        /// Restore it on these nodes: primary node and, for mirror, secondary node
+        #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement)]
+        node: Option<values::Placement>,
+        /// Let another disk of the backup overwrite this one (an index, name or UUID); may be repeated
+        #[arg(long = "overwrite-disk", value_name = "DISK", value_parser = values::disk)]
+        overwrite_disks: Vec<DeviceRef>,
         /// Do not ask for confirmation
         #[arg(short, long)]
         force: bool,

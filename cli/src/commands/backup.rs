@@ -14,6 +14,7 @@ use muster_core::{
 use muster_proto::v1::{ExportInfo, ListExportsRequest};
 
 use super::{
+    confirm::is_asked,
     hardware,
     operation::{self, OperationBatch, Subject},
     remote, schedule, show, texts, warn_if_given,
@@ -73,6 +74,22 @@ pub(super) async fn run(connection: &ConnectionFlags, mut verb: BackupVerb) -> R
                 note(&format!("{name}: the drill has passed"));
             }
             Ok(())
+        }
+        BackupVerb::Operation(ref restore @ BackupOperation::Restore { force, operation: ref flags, .. }) => {
+            let batch = operation(restore.clone())?;
+            // The dry run names the backup and the fate of each disk. It must not wait for other jobs that the real one follows.
+            if is_asked(force, flags) && flags.depend.is_empty() {
+                let mut preview = batch.clone();
+                preview.flags = OperationFlags {
+                    dry_run: true,
+                    submit: false,
+                    json: false,
+                    print_jobid: false,
+                    ..flags.clone()
+                };
+                operation::carry_out(connection, preview).await?;
+            }
+            operation::carry_out(connection, batch).await
         }
         BackupVerb::Operation(verb) => operation::carry_out(connection, operation(verb)?).await,
     }
@@ -194,11 +211,19 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
             };
             OperationBatch::one(export, operation)
         }
-        BackupOperation::Restore { name, backup, force, placement, operation } => restore(
-            InstanceRestore { instance: name, backup: backup.into(), placement: placement.into() },
-            force,
-            operation,
-        ),
+        BackupOperation::Restore { name, backup, node, overwrite_disks, force, placement, operation } => {
+            let nodes = node
+                .into_iter()
+                .flat_map(|place| std::iter::once(place.primary).chain(place.secondary))
+                .collect();
+            let op = InstanceRestore {
+                nodes,
+                overwrite_disks,
+                placement: placement.into(),
+                ..InstanceRestore::new(name, backup.into())
+            };
+            restore(op, force, operation)
+        }
         BackupOperation::Upload { name, backup, operation } => {
             let BackupChoice { remote, node, generation, id, .. } = backup.into();
             let remote = remote.expect("the flag is required");

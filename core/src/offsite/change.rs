@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{BackupHistory, Damage, Failure, Offsite, Proof, Remote, TaskKey, UploadHead};
+use super::{BackupHistory, Damage, Failure, Offsite, Proof, Remote, TaskKey, Upload, UploadHead};
 use crate::names::RemoteName;
 
 /// The most failures that a remote keeps. Beyond its own, they are of uploads of removed instances.
@@ -60,6 +60,19 @@ pub enum OffsiteChange {
 }
 
 impl OffsiteChange {
+    /// Returns the change that records an upload.
+    pub(crate) fn uploaded(remote: Uuid, upload: &Upload, is_restored: bool) -> Self {
+        let &Upload { owner: instance, generation, created_ms, sequence } = upload;
+        Self::Uploaded {
+            instance,
+            remote,
+            created_ms: Some(created_ms),
+            generation,
+            sequence: Some(sequence),
+            is_restored,
+        }
+    }
+
     /// Returns the change that forgets the uploads of an instance to a remote.
     pub(crate) fn forgotten(instance: Uuid, remote: Uuid) -> Self {
         Self::Uploaded {

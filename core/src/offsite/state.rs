@@ -95,7 +95,7 @@ impl Upload {
 pub struct UploadHead {
     pub generation: u32,
     pub sequence: u64,
-    /// Whether the instance has been restored from the remote since its last upload.
+    /// Whether the instance has been restored from it, and the remote has not been taken over since.
     pub is_restored: bool,
 }
 

@@ -26,7 +26,10 @@ pub(super) fn check(
     let Some(before) = before else { return Ok(()) };
     let loses_disk =
         |after: &Instance| before.disks.iter().any(|disk| after.disks.iter().all(|it| it.id != disk.id));
-    let discards = DESTRUCTIVE.iter().any(|it| it.op_id == row.op_id) || plan.claim().is_some_and(loses_disk);
+    // The restore of a lost instance finds its volumes absent, and so has none to delete.
+    let replaces_nothing = row.op_id == InstanceRestore::ROW.op_id && plan.cleanups.is_empty();
+    let is_destructive = DESTRUCTIVE.iter().any(|it| it.op_id == row.op_id) && !replaces_nothing;
+    let discards = is_destructive || plan.claim().is_some_and(loses_disk);
     if discards { refuse_protected(cluster, before) } else { Ok(()) }
 }
 

@@ -21,7 +21,10 @@ impl Op {
 ///
 /// An offline primary cannot be compared, so the ways to leave it stay open. They have checks and overrides of their own.
 pub(super) fn check(plan: &mut Plan, cluster: &Cluster, instance: &Instance) -> Result<(), Refusal> {
-    if !cluster.is_unconfirmed(instance) {
+    // The restore of a lost instance follows a comparison of its own.
+    let confirms =
+        |edit: &Edit| matches!(edit, Edit::Confirm { parts } if parts.instances.contains(&instance.uuid));
+    if !cluster.is_unconfirmed(instance) || plan.edits.iter().any(confirms) {
         return Ok(());
     }
     if lookup::node_online(cluster, &instance.primary).is_ok() {

@@ -221,7 +221,6 @@ operations! {
     ProjectAdd { name, settings }
     ProjectModify { name, settings }
     ProjectRemove { name }
-    InstanceRestore { instance, backup, placement }
     RemoteAdd { name, create, settings }
     RemoteCheck { name, read_data, accept_loss }
     RemoteModify { name, settings }
@@ -246,7 +245,7 @@ operations! {
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
         BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile,
-        InstanceApply, NetworkApply
+        InstanceApply, InstanceRestore, NetworkApply
 }
 
 #[cfg(test)]

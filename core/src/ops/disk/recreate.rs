@@ -42,20 +42,20 @@ pub struct Checked {
     warning: Option<String>,
 }
 
-/// The primary node and the secondary, where the template has one.
-fn check_nodes(
-    op: &DisksRecreate,
+/// Checks the nodes for an instance's new disks, and returns the primary and the secondary. Without any, its nodes stay.
+pub(in crate::ops) fn check_nodes(
+    nodes: &[NodeName],
     cluster: &Cluster,
     before: &Instance,
 ) -> Result<(NodeName, Option<NodeName>), Refusal> {
     let wanted = if before.template.has_copies() { 2 } else { 1 };
-    let (primary, secondary) = match &op.nodes[..] {
+    let (primary, secondary) = match nodes {
         [] => (before.primary.clone(), plan_parts::secondary(before)),
         nodes if nodes.len() != wanted => {
             let template = before.template.as_str();
             return Err(Refusal::invalid(format!(
                 "wrong number of nodes for {} (template {template}): expected {wanted}, got {}",
-                op.instance,
+                before.name,
                 nodes.len()
             )));
         }
@@ -151,7 +151,7 @@ impl Operation for DisksRecreate {
         let before = lookup::instance(given.cluster, &self.instance)?;
         plan_parts::refuse_up(before)?;
         let chosen = check_disks(self, before)?;
-        let (primary, secondary) = check_nodes(self, given.cluster, before)?;
+        let (primary, secondary) = check_nodes(&self.nodes, given.cluster, before)?;
         let warning = match primary == before.primary {
             true => None,
             false => plan_parts::may_take_over(given.cluster, before, &primary)?,

@@ -435,10 +435,16 @@ impl Operation for InstanceAdd {
         set_up_os(self, cluster, &mut instance, saved)?;
         self.source.iter().try_for_each(|source| source.check_dumps(&instance))?;
         import::restore_hardware(cluster, &mut instance, export);
+        let ejected =
+            if export.is_some() { import::eject_unknown_isos(cluster, &mut instance)? } else { Vec::new() };
         let ignored = guest::change_params(cluster, &mut instance, &self.hv, &self.be)?;
         let mut draft = Draft::new(given, instance, self.secondary.clone());
         add_devices(self, &mut draft, export, original.as_ref())?;
-        let (instance, mut warnings) = draft.finish()?;
+        let (mut instance, mut warnings) = draft.finish()?;
+        warnings.extend(ejected);
+        if export.is_some() {
+            warnings.extend(import::drop_recovery(self, cluster, &mut instance)?);
+        }
         warnings.extend(ignored);
         warnings.extend(install::address_warnings(cluster, None, &instance));
         guest::check(cluster, &instance)?;

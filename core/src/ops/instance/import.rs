@@ -18,10 +18,11 @@ use crate::{
     ops::{
         Change, InstanceAdd, Plan, Refusal,
         backup::{export::exported_nics, hardware, listed::Listed, owners, remove},
-        lookup,
+        guest, lookup,
         network::allocation,
         plan_parts, volumes,
     },
+    params::{BootOrder, HvParams, Overrides},
     text,
 };
 
@@ -365,6 +366,36 @@ pub(super) fn restore_hardware(cluster: &Cluster, instance: &mut Instance, expor
     if let Some(export) = export {
         instance.params.hv = hardware::changed(cluster, instance, export).under(&instance.params.hv);
     }
+}
+
+/// Empties the drives that name an ISO image which the cluster does not have, and returns the warnings.
+pub(super) fn eject_unknown_isos(cluster: &Cluster, instance: &mut Instance) -> Result<Vec<String>, Refusal> {
+    let hv = cluster.hv_of(instance);
+    let mut warnings = Vec::new();
+    for (drive, image) in HvParams::CDROMS.into_iter().zip(hv.uploaded_cdroms()) {
+        let Some(image) = image.filter(|name| !cluster.images.contains_key(*name)) else { continue };
+        let mut settings = vec![(drive, "")];
+        if drive == HvParams::CDROMS[0] && hv.boot_order == BootOrder::Cdrom {
+            settings.push(("boot_order", "disk"));
+        }
+        instance.params.hv = instance.params.hv.under(&Overrides::from_pairs(settings)?);
+        warnings.push(format!("the cluster has no ISO image {image}, so {drive} is left empty"));
+    }
+    Ok(warnings)
+}
+
+/// Turns off the exported `on_failure=recover` if the new instance cannot have it, and returns the warning.
+pub(super) fn drop_recovery(
+    op: &InstanceAdd,
+    cluster: &Cluster,
+    instance: &mut Instance,
+) -> Result<Option<String>, Refusal> {
+    let is_requested = Overrides::default().changed(&op.be)?.get("on_failure").is_some();
+    let Some(why) = guest::check_recovery(cluster, None, instance).err().filter(|_| !is_requested) else {
+        return Ok(None);
+    };
+    instance.params.be = instance.params.be.without(|name| name == "on_failure");
+    Ok(Some(format!("{why}; it gets the cluster's default instead")))
 }
 
 /// Adds the exported disks, with the settings that the user overrides.

@@ -27,6 +27,7 @@ pub(super) mod reinstall;
 pub(super) mod remove;
 pub(super) mod rename;
 pub(super) mod restore;
+mod restore_disks;
 pub(super) mod shutdown;
 pub(super) mod start;
 pub(super) mod stores;

@@ -2,21 +2,25 @@
 //!
 //! It fills new volumes, and the commit exchanges them for the old ones. Until then the instance is unchanged.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
-use super::draft::Draft;
+use super::{draft::Draft, import, restore_disks::is_restored};
 use crate::{
+    calls::{Call, NodeCall},
     catalogue::Purpose,
-    devices::{Device, DiskSettings},
+    devices::{Device, DeviceRef},
     edit::Edit,
-    hooks::timestamp,
     locks::{LockName, Locks},
-    model::{Cluster, CopyState, Disk, Export, ExportedDisk, Instance},
-    names::InstanceName,
+    model::{Cluster, Disk, Export, Instance, Unconfirmed},
+    names::{InstanceName, NodeName},
+    offsite::OffsiteChange,
     ops::{
-        BackupChoice, Change, CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind,
+        BackupChoice, CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind, OpenRoles,
         Operation, PlacementOptions, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
-        backup::hardware, examples, guest, hooks, lookup, mirror::mirroring, plan_parts, volumes,
+        backup::hardware, disk::recreate::check_nodes, examples, guest, hooks, lookup, mirror::mirroring,
+        plan_parts, volumes,
     },
 };
 
@@ -24,6 +28,16 @@ use crate::{
 pub struct InstanceRestore {
     pub instance: InstanceName,
     pub backup: BackupChoice,
+    /// Its primary node afterwards, and its secondary; empty if its nodes stay.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<NodeName>,
+    /// The disks that another disk of the backup may overwrite.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overwrite_disks: Vec<DeviceRef>,
+    /// Set by the restore of a site, which has found neither a guest nor a volume of the instance. The job confirms that its
+    /// volumes are absent, deletes none, and does without whatever else was lost.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_lost: bool,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
 }
@@ -33,53 +47,146 @@ pub struct Checked {
     source: ImportSource,
     export: Export,
     after: Instance,
+    /// The fates of the disks that are no cause for a warning.
+    notes: Vec<String>,
     warnings: Vec<String>,
 }
 
-fn is_restored(export: &Export, disk: &Disk) -> bool {
-    export.disks.iter().any(|saved| saved.slot == disk.slot)
+fn is_online(cluster: &Cluster, node: &NodeName) -> bool {
+    lookup::node_with_disks(cluster, node).is_ok()
 }
 
-/// Gives the disk in a saved one's slot new volumes. It keeps its serial number, pool and parameters.
-fn restore_disk(draft: &mut Draft<'_>, position: usize, saved: &ExportedDisk) -> Result<(), Refusal> {
-    let Some(index) = draft.instance.disks.iter().position(|disk| disk.slot == saved.slot) else {
-        return add_disk(draft, position, saved);
-    };
-    let name = draft.fresh_uuid();
-    let disk = &mut draft.instance.disks[index];
-    // A backup does not identify its disks, so this one may have taken the slot of a removed one.
-    if let Some((now, then)) = disk.name.as_ref().zip(saved.name.as_ref()).filter(|(now, then)| now != then) {
-        return Err(Refusal::conflict(format!(
-            "disk {then} of the backup would overwrite disk {now}: rename that if it is the same, or use gnt-backup import"
-        )));
-    }
-    disk.volume = disk.volume.sibling(draft.cluster.uuid, name, index);
-    disk.mirrors.clear();
-    disk.set_size(saved.size_mib);
-    draft.add_replica(index, CopyState::Consistent);
-    Ok(())
+/// Whether a lost instance must do without its mirror, because only one node is left.
+fn lacks_secondary(cluster: &Cluster) -> bool {
+    cluster.nodes.keys().filter(|node| is_online(cluster, node)).count() < 2
 }
 
-/// Brings back a disk that was removed after the backup.
-fn add_disk(draft: &mut Draft<'_>, position: usize, saved: &ExportedDisk) -> Result<(), Refusal> {
-    if saved.slot.is_store() {
-        return draft.add_store(saved.slot, CopyState::Consistent);
+impl InstanceRestore {
+    pub fn new(instance: InstanceName, backup: BackupChoice) -> Self {
+        let placement = PlacementOptions::default();
+        InstanceRestore {
+            instance,
+            backup,
+            nodes: Vec::new(),
+            overwrite_disks: Vec::new(),
+            is_lost: false,
+            placement,
+        }
     }
-    if let Some(nic) = draft.instance.nics.iter().position(|nic| nic.slot == saved.slot) {
-        return Err(Refusal::conflict(format!(
-            "NIC {nic} has the PCI slot of disk {position} of the backup: remove it first"
-        )));
+
+    /// Returns the instance on its new nodes, with its old disks.
+    fn place<'a>(&self, given: CheckInput<'a>, before: &Instance) -> Result<Draft<'a>, Refusal> {
+        let cluster = given.cluster;
+        let mut after = before.clone();
+        let mut warnings = Vec::new();
+        if self.is_lost && before.template.has_copies() && lacks_secondary(cluster) {
+            after.template = before.disks[0].volume.kind().template;
+            after.disks.iter_mut().for_each(|disk| disk.mirrors.clear());
+            warnings.push("its disks are no longer mirrored, because there is only one node".to_owned());
+        }
+        if self.nodes.is_empty() {
+            plan_parts::instance_reachable(cluster, &self.instance)
+                .map_err(|why| why.reworded(format!("{why}; -n restores it on other nodes")))?;
+        }
+        let (primary, secondary) = check_nodes(&self.nodes, cluster, &after)?;
+        if primary != before.primary {
+            warnings.extend(plan_parts::may_take_over(cluster, before, &primary)?);
+            after.primary = primary;
+            after.generation += 1;
+        }
+        let mut draft = Draft::new(given, after, secondary);
+        draft.warnings = warnings;
+        Ok(draft)
     }
-    let settings = DiskSettings {
-        size_mib: Some(saved.size_mib),
-        name: saved.name.clone().map(Change::Set),
-        params: saved.params.clone().into(),
-        ..DiskSettings::default()
-    };
-    let index = position.min(draft.instance.data_disks().len());
-    draft.add_disk(Some(index), &settings, CopyState::Consistent)?;
-    draft.instance.disks[index].slot = saved.slot;
-    Ok(())
+
+    /// Decides about the disks that are not in the backup.
+    fn settle_other_disks(
+        &self,
+        draft: &mut Draft<'_>,
+        before: &Instance,
+        export: &Export,
+    ) -> Result<(), Refusal> {
+        let changes_nodes =
+            draft.instance.primary != before.primary || draft.secondary != plan_parts::secondary(before);
+        for (index, disk) in before.disks.iter().enumerate().filter(|(_, disk)| !is_restored(export, disk)) {
+            let label = disk.label(index);
+            let needs_new_volumes = self.is_lost || (changes_nodes && disk.is_local());
+            if !needs_new_volumes {
+                draft.warn(format!(
+                    "disk {label} is not in the backup, and stays as it is; if it is lost, run gnt-instance recreate-disks \
+                     --disk {label} {}",
+                    before.name
+                ));
+                continue;
+            }
+            let holder = disk.volumes(&before.primary).find(|(node, _)| is_online(draft.cluster, node));
+            if let Some((node, _)) = holder.filter(|_| !self.is_lost) {
+                return Err(Refusal::conflict(format!(
+                    "disk {label} is not in the backup, and would be left behind on {node}: move the instance or fail it \
+                     over first, and omit -n"
+                )));
+            }
+            let index =
+                draft.instance.disks.iter().position(|it| it.id == disk.id).expect("no disk is removed");
+            draft.renew_disk(index);
+            draft.instance.disks[index].was_recreated = true;
+            draft.warn(format!("disk {label} is lost and not in the backup, so it comes back empty"));
+        }
+        Ok(())
+    }
+
+    /// Returns the edits beside the instance.
+    fn records(&self, cluster: &Cluster, before: &Instance, checked: &Checked) -> Vec<Edit> {
+        let mut edits = Vec::new();
+        let remote = checked.source.remote.as_ref().map(|name| &cluster.offsite.remotes[name]);
+        let newest = checked.source.listed.as_ref().and_then(|it| it.newest.as_ref());
+        // A restored configuration does not know the last uploads, and the next backup must follow them.
+        if let Some((remote, newest)) = remote.zip(newest).filter(|(_, it)| it.owner == before.uuid) {
+            edits.push(Edit::Offsite {
+                change: OffsiteChange::uploaded(remote.uuid, newest, remote.is_read_only),
+            });
+        }
+        if self.is_lost && before.up {
+            edits.push(Edit::Offsite { change: OffsiteChange::AwaitsStart(before.uuid, true) });
+        }
+        if self.is_lost && cluster.is_unconfirmed(before) {
+            edits.push(Edit::Confirm { parts: Unconfirmed::instance(before.uuid) });
+        }
+        edits
+    }
+}
+
+/// Takes from a lost instance what was lost with its disks, and returns the warnings.
+fn drop_losses(cluster: &Cluster, instance: &mut Instance) -> Result<Vec<String>, Refusal> {
+    instance.up = false;
+    let mut warnings = import::eject_unknown_isos(cluster, instance)?;
+    let snapshots = std::mem::take(&mut instance.snapshots);
+    if !snapshots.is_empty() {
+        let names = Vec::from_iter(snapshots.iter().map(|it| it.name.as_str()));
+        warnings.push(format!("its snapshots are lost: {}", names.join(", ")));
+    }
+    Ok(warnings)
+}
+
+/// Adds the steps that fail if a volume of the instance still exists on a node that is online.
+fn plan_absence(mut plan: Plan, cluster: &Cluster, before: &Instance, primary: &NodeName) -> Plan {
+    for disk in &before.disks {
+        for (node, volume) in disk.volumes(&before.primary) {
+            let node = if disk.is_local() { node } else { primary };
+            if is_online(cluster, node) {
+                plan = plan.harmless(Call::Node(node.clone(), NodeCall::DiskAbsent { disk: volume.clone() }));
+            }
+        }
+    }
+    plan
+}
+
+/// Returns an instance with only some of its disks.
+fn with_disks(instance: &Instance, is_wanted: impl Fn(&Disk) -> bool) -> Instance {
+    Instance {
+        disks: instance.disks.iter().filter(|disk| is_wanted(disk)).cloned().collect(),
+        ..instance.clone()
+    }
 }
 
 /// Sets the firmware and the device models that the restored system needs, and returns a warning if they differ.
@@ -116,7 +223,12 @@ impl Operation for InstanceRestore {
     }
 
     fn properties(&self) -> Properties {
-        Properties { is_copy: true, extends_backups: true, ..Properties::default() }
+        Properties {
+            is_copy: true,
+            extends_backups: true,
+            allocates: self.is_lost || !self.nodes.is_empty(),
+            ..Properties::default()
+        }
     }
 
     fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
@@ -124,79 +236,99 @@ impl Operation for InstanceRestore {
     }
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
-        vec![KnownName::Backup(&mut self.instance, &mut self.backup, Purpose::Restore)]
+        let backup = KnownName::Backup(&mut self.instance, &mut self.backup, Purpose::Restore);
+        self.nodes.iter_mut().map(KnownName::Node).chain([backup]).collect()
+    }
+
+    fn open_roles(&self, cluster: &Cluster) -> Option<OpenRoles> {
+        let instance =
+            cluster.instances.get(&self.instance).filter(|_| self.is_lost && self.nodes.is_empty())?;
+        let is_mirrored = instance.template.has_copies() && !lacks_secondary(cluster);
+        let has_secondary = plan_parts::secondary(instance).is_some_and(|node| is_online(cluster, &node));
+        let must_move = !is_online(cluster, &instance.primary) || (is_mirrored && !has_secondary);
+        OpenRoles::of(must_move, must_move && is_mirrored)
+    }
+
+    fn set_nodes(&mut self, primary: Option<NodeName>, secondary: Option<NodeName>) {
+        self.nodes = primary.into_iter().chain(secondary).collect();
     }
 
     fn locks(&self) -> Locks {
-        self.backup.lock(Locks::within_cluster().exclusive(LockName::Instance(&self.instance)))
+        let mut locks = Locks::within_cluster().exclusive(LockName::Instance(&self.instance));
+        for node in &self.nodes {
+            locks = locks.shared(LockName::Node(node)).shared(LockName::InstanceNetworks);
+        }
+        self.backup.lock(locks)
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let cluster = given.cluster;
-        let before = plan_parts::instance_reachable(cluster, &self.instance)?;
-        plan_parts::refuse_up(before)?;
+        let before = lookup::instance(cluster, &self.instance)?;
+        // In a configuration that was not restored, a guest may still run on a node that is marked offline.
+        let is_gone = self.is_lost && (cluster.is_unconfirmed(before) || is_online(cluster, &before.primary));
+        if !is_gone {
+            plan_parts::refuse_up(before)?;
+        }
+        let mut draft = self.place(given, before)?;
         let (source, export) = self.backup.check(cluster, &self.instance, Purpose::Restore)?;
-        let secondary = plan_parts::secondary(before);
-        secondary.iter().try_for_each(|node| lookup::node_with_disks(cluster, node).map(drop))?;
-        let mut draft = Draft::new(given, before.clone(), secondary);
-        draft.warn(format!(
-            "its disks go back to {}, from {}",
-            export.describe(),
-            timestamp(export.created_ms)
-        ));
         if !export.belongs_to(before) {
             draft.warn(format!("{} is a backup of another instance", export.describe()));
         }
-        export
-            .disks
-            .iter()
-            .enumerate()
-            .try_for_each(|(index, saved)| restore_disk(&mut draft, index, saved))?;
+        let overwritten = self.overwrite_disks.iter().map(|disk| lookup::volume(before, disk));
+        let notes =
+            draft.restore_disks(before, &export, &overwritten.collect::<Result<BTreeSet<_>, _>>()?)?;
+        self.settle_other_disks(&mut draft, before, &export)?;
         let (mut after, mut warnings) = draft.finish()?;
-        let kept = before.disks.iter().enumerate().filter(|(_, disk)| !is_restored(&export, disk));
-        warnings.extend(kept.map(|(index, disk)| {
-            format!("disk {} is not in the backup, and stays as it is", disk.label(index))
-        }));
         // With another ID in its seed, the restored system would run cloud-init's first boot again.
         (after.os, after.os_is_image, after.cloud_init) =
             (export.os.clone(), export.os_is_image, export.cloud_init.clone());
         warnings.extend(restore_hardware(cluster, &mut after, &export));
+        if self.is_lost {
+            warnings.extend(drop_losses(cluster, &mut after)?);
+        }
         warnings.extend(
             guest::check(cluster, &after).err().map(|why| format!("it cannot start like this: {why}")),
         );
         warnings.extend(guest::check_policy(cluster, Some(before), &after, true)?);
-        Ok(Checked { source, export, after, warnings })
+        Ok(Checked { source, export, after, notes, warnings })
     }
 
     fn hooks(&self, given: CheckInput<'_>, _checked: &Checked) -> Hooks {
         Hooks::instance(given, hooks::instance_before(given, &self.instance))
     }
 
-    fn plan(&self, given: CheckInput<'_>, Checked { source, export, after, warnings }: &Checked) -> Plan {
+    fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
+        let Checked { source, export, after, notes, warnings } = checked;
         let (cluster, before) = (given.cluster, hooks::instance_before(given, &self.instance));
-        let [old, new] = [before, after].map(|whole| {
-            let disks = whole.disks.iter().filter(|disk| is_restored(export, disk));
-            Instance { disks: disks.cloned().collect(), ..whole.clone() }
-        });
-        let mut plan = Plan { warnings: warnings.clone(), ..Plan::new() };
+        let mut plan = Plan { notes: notes.clone(), warnings: warnings.clone(), ..Plan::new() };
+        if self.is_lost {
+            plan = plan_absence(plan, cluster, before, &after.primary);
+        }
         // A guest may run although the instance is marked down.
-        plan = plan_parts::plan_stop(plan, cluster, before, plan_parts::SHUTDOWN_TIMEOUT_MS);
+        if !self.is_lost && is_online(cluster, &before.primary) {
+            plan = plan_parts::plan_stop(plan, cluster, before, plan_parts::SHUTDOWN_TIMEOUT_MS);
+        }
+        let new = with_disks(after, |disk| before.disks.iter().all(|old| old.volume != disk.volume));
         plan = new.disks.iter().fold(plan, |plan, disk| volumes::plan_disk(plan, after, disk));
         plan = source.plan_images(plan, cluster, export, after);
         plan = mirroring::plan_trust(plan, cluster, after, &mirroring::copies(&new, |_| true));
+        plan = plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) });
+        plan.edits.extend(self.records(cluster, before, checked));
+        // The volumes of other lost disks stay on their offline nodes, in case that those come back.
+        let old = with_disks(before, |disk| !self.is_lost && is_restored(export, disk));
         plan = mirroring::plan_removed(plan, cluster, before, &mirroring::copies(&old, |_| true));
-        let removals = old.disks.iter().map(|disk| volumes::remove(&old.primary, &disk.volume));
-        removals.fold(plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) }), Plan::cleanup)
+        for disk in &old.disks {
+            let node = if disk.is_local() { &before.primary } else { &after.primary };
+            plan = plan.cleanup(volumes::remove(node, &disk.volume));
+        }
+        plan
     }
 
     fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
         let cluster = examples::with_instance(examples::with_backups(), "web1", |it| it.up = false);
-        let (instance, mut backup) = (examples::instance_name("web1"), BackupChoice::default());
-        backup.resolve(&cluster, &instance, Purpose::Restore);
-        vec![(
-            cluster,
-            examples::context(),
-            InstanceRestore { instance, backup, placement: PlacementOptions::default() },
-        )]
+        let mut op = InstanceRestore::new(examples::instance_name("web1"), BackupChoice::default());
+        op.backup.resolve(&cluster, &op.instance, Purpose::Restore);
+        let moved = InstanceRestore { nodes: vec![examples::node_name("node3")], ..op.clone() };
+        [op, moved].map(|op| (cluster.clone(), examples::context(), op)).into()
     }
 }

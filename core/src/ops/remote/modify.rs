@@ -99,6 +99,9 @@ impl Operation for RemoteModify {
             let request = take_over(given, &cluster.offsite.remotes[&self.name]);
             let change =
                 OffsiteChange::TakenOver { remote: self.name.clone(), claim: request.claim, sequence: 0 };
+            let settled =
+                request.restored.iter().map(|upload| OffsiteChange::uploaded(remote.uuid, upload, false));
+            plan.edits.extend(settled.map(|change| Edit::Offsite { change }));
             // A claim whose job fails makes every cluster read-only, until a take-over succeeds.
             plan = plan
                 .last(settings::call(remote, RemoteTask::TakeOver { request }))

@@ -202,7 +202,10 @@ fn of_instance(cluster: &Cluster, instance: &Instance, verdict: Verdict) -> Opti
         Verdict::Differs(it) if *it.instance == *instance && !cluster.is_unconfirmed(instance) => (
             "missing",
             it.differences,
-            format!("remove the disk or the instance, or run gnt-instance recreate-disks {name}"),
+            format!(
+                "run gnt-backup restore {name}. Without a backup, remove the disk or the instance, or run gnt-instance \
+                 recreate-disks {name}"
+            ),
         ),
         Verdict::Differs(it) => {
             ("adoptable", it.differences, format!("run gnt-cluster reconcile --adopt {name}"))

@@ -70,6 +70,29 @@ impl Message for muster_core::ops::ClusterReconcile {
     }
 }
 
+impl Message for muster_core::ops::InstanceRestore {
+    type Wire = v1::InstanceRestore;
+
+    fn read(wire: Self::Wire) -> Result<Self, WireError> {
+        Ok(Self {
+            nodes: Field::read("nodes", wire.nodes)?,
+            overwrite_disks: Field::read("overwrite_disks", wire.overwrite_disks)?,
+            placement: Field::read("placement", wire.placement)?,
+            ..Self::new(Field::read("instance", wire.instance)?, Field::read("backup", wire.backup)?)
+        })
+    }
+
+    fn write(self) -> Self::Wire {
+        v1::InstanceRestore {
+            instance: self.instance.write(),
+            backup: self.backup.write(),
+            nodes: self.nodes.write(),
+            overwrite_disks: self.overwrite_disks.write(),
+            placement: self.placement.write(),
+        }
+    }
+}
+
 impl Message for ClusterInit {
     type Wire = v1::ClusterInit;
     fn read(wire: v1::ClusterInit) -> Result<Self, WireError> {

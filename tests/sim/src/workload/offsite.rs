@@ -48,7 +48,7 @@ impl Simulation {
             6..9 if found.up => {
                 InstanceShutdown { instance, timeout_s: None, fenced: false, force: false }.into()
             }
-            _ => InstanceRestore { instance, backup, placement: Default::default() }.into(),
+            _ => InstanceRestore::new(instance, backup).into(),
         };
         op.write_out_names(cluster);
         Some(op)
