@@ -63,6 +63,7 @@ fn fields_of_0_4_0(request: &SubmitRequest) -> Vec<&'static str> {
     match request.operation.as_ref().and_then(|it| it.operation.as_ref()) {
         Some(Operation::InstanceRestore(op)) if !op.nodes.is_empty() => vec!["nodes"],
         Some(Operation::InstanceRestore(op)) if !op.overwrite_disks.is_empty() => vec!["overwrite_disks"],
+        Some(Operation::SiteRestore(_)) => vec!["the restore of a site"],
         Some(Operation::RemoteCheck(op)) if op.accept_loss => vec!["accept_loss"],
         _ => Vec::new(),
     }

@@ -10862,7 +10862,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -11070,6 +11070,8 @@ pub mod operation {
         BackupDrill(super::BackupDrill),
         #[prost(message, tag = "121")]
         InstanceRestore(super::InstanceRestore),
+        #[prost(message, tag = "122")]
+        SiteRestore(super::SiteRestore),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -12525,6 +12527,20 @@ pub struct BackupDrill {
     #[prost(uint64, optional, tag = "5")]
     pub timeout_ms: ::core::option::Option<u64>,
     #[prost(message, optional, tag = "6")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_BACKUP_RESTORE_SITE: restores every instance of which the nodes have nothing.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SiteRestore {
+    #[prost(string, tag = "1")]
+    pub remote: ::prost::alloc::string::String,
+    /// Confirms that the old site is off, and starts the guests that ran there.
+    #[prost(bool, tag = "2")]
+    pub start: bool,
+    /// Also makes this cluster the remote's writer.
+    #[prost(bool, tag = "3")]
+    pub take_over: bool,
+    #[prost(message, optional, tag = "4")]
     pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_INSTANCE_RESTORE: the instance must be down.

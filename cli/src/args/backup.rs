@@ -35,6 +35,14 @@ pub(crate) enum BackupVerb {
     Remote(RemoteVerb),
     /// List uploads, restore drills and the upkeep of remotes, each with its state
     Status(ListFlags),
+    /// Write a cluster's newest configuration on a remote to standard output, as a tar archive
+    ///
+    /// This needs no master. It runs restic, which takes the remote from RESTIC_REPOSITORY and RESTIC_PASSWORD_FILE.
+    #[command(after_help = "Example: gnt-backup fetch-config prod > configuration.tar")]
+    FetchConfig {
+        /// The cluster's name or UUID
+        cluster: String,
+    },
 }
 
 /// Verbs of `gnt-backup` that submit operations.
@@ -114,26 +122,12 @@ pub(crate) enum BackupOperation {
     ///
     /// The instance keeps its UUID, NICs and addresses. Its old disks are deleted once the new ones are complete and verified.
     /// --dry-run lists what becomes of each disk.
-    Restore {
-        /// The instance
-        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
-        name: InstanceName,
-        #[command(flatten)]
-        backup: ChoiceFlags,
-        /// Restore it on these nodes: primary node and, for mirror, secondary node
-        #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement)]
-        node: Option<values::Placement>,
-        /// Let another disk of the backup overwrite this one (an index, name or UUID); may be repeated
-        #[arg(long = "overwrite-disk", value_name = "DISK", value_parser = values::disk)]
-        overwrite_disks: Vec<DeviceRef>,
-        /// Do not ask for confirmation
-        #[arg(short, long)]
-        force: bool,
-        #[command(flatten)]
-        placement: OverrideFlags,
-        #[command(flatten)]
-        operation: OperationFlags,
-    },
+    Restore(Box<RestoreFlags>),
+    /// Restore every instance of which the nodes have nothing, after the loss of a site
+    ///
+    /// Run it again to resume. Without --start and --take-over, it neither starts a guest nor writes to the remote.
+    #[command(after_help = "Example: gnt-backup restore-site --start --take-over vault")]
+    RestoreSite(RestoreSiteFlags),
     /// Upload an existing generation to a remote
     #[command(mut_arg("remote", |flag| flag.required(true).help("The remote")))]
     Upload {
@@ -204,6 +198,48 @@ pub(crate) enum BackupOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
+}
+
+#[derive(Debug, Clone, Args)]
+pub(crate) struct RestoreFlags {
+    /// The instance
+    #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+    pub(crate) name: InstanceName,
+    #[command(flatten)]
+    pub(crate) backup: ChoiceFlags,
+    /// Restore it on these nodes: primary node and, for mirror, secondary node
+    #[arg(short, long, value_name = "NODE[:NODE]", value_parser = values::placement)]
+    pub(crate) node: Option<values::Placement>,
+    /// Let another disk of the backup overwrite this one (an index, name or UUID); may be repeated
+    #[arg(long = "overwrite-disk", value_name = "DISK", value_parser = values::disk)]
+    pub(crate) overwrite_disks: Vec<DeviceRef>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(crate) force: bool,
+    #[command(flatten)]
+    pub(crate) placement: OverrideFlags,
+    #[command(flatten)]
+    pub(crate) operation: OperationFlags,
+}
+
+#[derive(Debug, Clone, Args)]
+pub(crate) struct RestoreSiteFlags {
+    /// The remote
+    #[arg(value_name = "REMOTE", value_parser = remote::name)]
+    pub(crate) remote: RemoteName,
+    /// Start the guests that ran at the old site, which must be off
+    #[arg(long)]
+    pub(crate) start: bool,
+    /// Also take the remote over
+    #[arg(long)]
+    pub(crate) take_over: bool,
+    /// Confirm that the old site is off, without being asked
+    #[arg(short, long)]
+    pub(crate) force: bool,
+    #[command(flatten)]
+    pub(crate) placement: OverrideFlags,
+    #[command(flatten)]
+    pub(crate) operation: OperationFlags,
 }
 
 #[derive(Debug, Clone, Args)]

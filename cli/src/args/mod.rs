@@ -63,7 +63,7 @@ use clap::{
 };
 
 pub(crate) use amounts::{Age, duration, size as size_mib};
-pub(crate) use backup::{BackupOperation, BackupVerb};
+pub(crate) use backup::{BackupOperation, BackupVerb, RestoreFlags, RestoreSiteFlags};
 pub(crate) use cloud_init::{CloudInitFlags, DefaultKeyFlags};
 pub(crate) use cluster::{
     BackupStoreFlags, ClientCertVerb, ClusterOperation, ClusterVerb, GuestParameters, HookParameters,

@@ -7,17 +7,16 @@ use muster_core::{
     names::{InstanceName, NodeName},
     ops::{
         BackupChoice, BackupDrill, BackupExport, BackupRemove, BackupUpload, BackupVerify, ImportSource,
-        InstanceRestore, Omitted,
+        Omitted,
     },
     shared_map::SharedMap,
 };
 use muster_proto::v1::{ExportInfo, ListExportsRequest};
 
 use super::{
-    confirm::is_asked,
-    hardware,
-    operation::{self, OperationBatch, Subject},
-    remote, schedule, show, texts, warn_if_given,
+    fetch_config, hardware,
+    operation::{self, OperationBatch},
+    remote, restore, schedule, show, texts, warn_if_given,
 };
 use crate::{
     args::{BackupOperation, BackupVerb, ConnectionFlags, OperationFlags},
@@ -52,6 +51,7 @@ pub(super) async fn run(connection: &ConnectionFlags, mut verb: BackupVerb) -> R
         }
         BackupVerb::Schedule(verb) => schedule::run(connection, verb).await,
         BackupVerb::Remote(verb) => remote::run(connection, verb).await,
+        BackupVerb::FetchConfig { cluster } => fetch_config::run(&cluster).await,
         BackupVerb::Status(flags) => remote::status(connection, &flags).await,
         BackupVerb::Operation(BackupOperation::Verify { name, node, generation, operation }) => {
             let nodes = match node {
@@ -75,22 +75,7 @@ pub(super) async fn run(connection: &ConnectionFlags, mut verb: BackupVerb) -> R
             }
             Ok(())
         }
-        BackupVerb::Operation(ref restore @ BackupOperation::Restore { force, operation: ref flags, .. }) => {
-            let batch = operation(restore.clone())?;
-            // The dry run names the backup and the fate of each disk. It must not wait for other jobs that the real one follows.
-            if is_asked(force, flags) && flags.depend.is_empty() {
-                let mut preview = batch.clone();
-                preview.flags = OperationFlags {
-                    dry_run: true,
-                    submit: false,
-                    json: false,
-                    print_jobid: false,
-                    ..flags.clone()
-                };
-                operation::carry_out(connection, preview).await?;
-            }
-            operation::carry_out(connection, batch).await
-        }
+        BackupVerb::Operation(BackupOperation::Restore(flags)) => restore::run(connection, *flags).await,
         BackupVerb::Operation(verb) => operation::carry_out(connection, operation(verb)?).await,
     }
 }
@@ -147,7 +132,7 @@ fn node_of(exports: &[ExportInfo], instance: &InstanceName) -> Result<NodeName, 
 /// The operations that a verb asks for; `None` for one that shows something.
 pub(super) fn asked(verb: BackupVerb) -> Result<Option<OperationBatch>, Failure> {
     match verb {
-        BackupVerb::Query(_) | BackupVerb::Status(_) => Ok(None),
+        BackupVerb::Query(_) | BackupVerb::Status(_) | BackupVerb::FetchConfig { .. } => Ok(None),
         BackupVerb::Remote(verb) => remote::asked(verb, None),
         BackupVerb::Schedule(verb) => Ok(schedule::asked(verb)),
         BackupVerb::Operation(verb) => operation(verb).map(Some),
@@ -166,12 +151,6 @@ fn removal(operations: Vec<BackupRemove>, force: bool, flags: OperationFlags) ->
     };
     let question = format!("This deletes {}.", Vec::from_iter(operations.iter().map(words)).join(", "));
     OperationBatch::all(operations, flags).on_terminal_after(question, force)
-}
-
-fn restore(op: InstanceRestore, force: bool, flags: OperationFlags) -> OperationBatch {
-    let name = op.instance.clone();
-    let question = format!("This replaces the disks of instance {name} with a backup; later data is lost.");
-    OperationBatch::one(op, flags).after(question, force).about(Subject::Instance(name))
 }
 
 fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
@@ -211,19 +190,8 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
             };
             OperationBatch::one(export, operation)
         }
-        BackupOperation::Restore { name, backup, node, overwrite_disks, force, placement, operation } => {
-            let nodes = node
-                .into_iter()
-                .flat_map(|place| std::iter::once(place.primary).chain(place.secondary))
-                .collect();
-            let op = InstanceRestore {
-                nodes,
-                overwrite_disks,
-                placement: placement.into(),
-                ..InstanceRestore::new(name, backup.into())
-            };
-            restore(op, force, operation)
-        }
+        BackupOperation::Restore(flags) => restore::in_place(*flags),
+        BackupOperation::RestoreSite(flags) => restore::site(flags),
         BackupOperation::Upload { name, backup, operation } => {
             let BackupChoice { remote, node, generation, id, .. } = backup.into();
             let remote = remote.expect("the flag is required");

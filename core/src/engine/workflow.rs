@@ -25,7 +25,7 @@ impl Engine {
         let (prepared, _) = job.work();
         if !prepared.plan.awaits_follow_ups || prepared.plan.follow_ups.is_empty() {
             self.report_object(id);
-            return self.finish(id, Outcome::Success, now);
+            return self.finish(id, self.with_shortfall(id, Outcome::Success), now);
         }
         let prepared = Box::new(prepared.clone());
         if job.submission.dry_run {
@@ -90,7 +90,17 @@ impl Engine {
         if children.iter().any(|child| child.committed) {
             self.report_object(id);
         }
-        self.finish(id, outcome_of(&children), now);
+        self.finish(id, self.with_shortfall(id, outcome_of(&children)), now);
+    }
+
+    /// Turns the success of a workflow into an error if its plan has left something undone.
+    fn with_shortfall(&self, id: u64, outcome: Outcome) -> Outcome {
+        match self.jobs[&id].prepared().and_then(|it| it.plan.shortfall.clone()) {
+            Some(message) if outcome == Outcome::Success => {
+                Outcome::Error(JobError::new(ErrorKind::Failed, message))
+            }
+            Some(_) | None => outcome,
+        }
     }
 
     /// Puts the UUID of a described object into the job's result.

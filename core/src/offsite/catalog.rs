@@ -8,6 +8,7 @@ use serde::Deserialize;
 use uuid::Uuid;
 
 use super::{Claim, Kind, Label, SnapshotId, claim};
+use crate::{hooks::timestamp, text::counted};
 
 /// A complete backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -159,6 +160,39 @@ impl Catalog {
     pub fn parent(&self, new: &Label) -> Option<&SnapshotId> {
         let own = self.data.iter().filter(|(_, it)| it.owner == new.owner);
         own.max_by_key(|(_, it)| it.id == new.id).map(|(id, _)| id)
+    }
+
+    /// Returns the newest configuration of the cluster with this name or UUID.
+    ///
+    /// # Errors
+    /// If there is none, or several clusters have the name.
+    pub fn configuration(&self, cluster: &str) -> Result<&RemoteBackup, String> {
+        let saved = self.backups.iter().filter(|it| it.data.is_none() && !it.is_superseded);
+        let newest = BTreeMap::from_iter(saved.map(|it| (it.label.cluster, it)));
+        let is_meant =
+            |it: &&RemoteBackup| it.label.name == cluster || it.label.cluster.to_string() == cluster;
+        let describe = |it: &RemoteBackup| {
+            let count = self
+                .backups
+                .iter()
+                .filter(|other| other.label.cluster == it.label.cluster && other.data.is_some())
+                .count();
+            let Label { name, cluster, created_ms, .. } = &it.label;
+            format!(
+                "{cluster} ({name}, saved at {}, with {})",
+                timestamp(*created_ms),
+                counted(count, "backup")
+            )
+        };
+        match Vec::from_iter(newest.values().copied().filter(is_meant))[..] {
+            [only] => Ok(only),
+            _ if newest.is_empty() => Err("the remote has no configuration".to_owned()),
+            ref meant => {
+                let problem = if meant.is_empty() { "no cluster has" } else { "several clusters have" };
+                let all = Vec::from_iter(newest.values().copied().map(describe));
+                Err(format!("{problem} the name {cluster}: specify {}", all.join(", or ")))
+            }
+        }
     }
 
     /// Lists a part of it, given the number of snapshots that it lacks.

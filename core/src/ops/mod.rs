@@ -527,13 +527,14 @@ operations! {
     backup::upload::BackupUpload,
     instance::drill::BackupDrill,
     instance::restore::InstanceRestore,
+    backup::site::SiteRestore,
 }
 
 pub use access::project_settings::ProjectSettings;
 pub use authorize::Authorized;
 pub use backup::choice::BackupChoice;
 pub use backup::export::ExportContext;
-pub use backup::listed::Listed;
+pub use backup::{listed::Listed, site::SiteSurvey};
 pub use cluster::balance::BalanceStep;
 pub use cluster::defaults::DefaultsChange;
 pub use cluster::hook_limits::{DirectoryChange, HookLimitsChange};

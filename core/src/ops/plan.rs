@@ -87,6 +87,9 @@ pub struct Plan {
     /// Whether the job lasts until its follow-ups have ended, and takes its result from them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_follow_ups: bool,
+    /// What a workflow cannot do. It ends with this error even if all its follow-ups succeed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shortfall: Option<String>,
     /// What the job's log says as it begins.
     pub warnings: Vec<String>,
     /// The same for what is no cause for concern, such as the backup that it has chosen.

@@ -180,7 +180,8 @@ fn summary(config: &Config, file: &Path, restored: &Restored, untold: Option<Fin
     }
     lines.push(
         "next: start muster-masterd. If it refuses because nodes have seen a newer configuration, changes made after the backup are lost; to \
-         continue without them, stop it, run muster-masterd --accept-loss, and start it again. Then run gnt-cluster reconcile and gnt-cluster verify"
+         continue without them, stop it, run muster-masterd --accept-loss, and start it again. Then run gnt-cluster reconcile and gnt-cluster verify. \
+         If all hosts are new, run gnt-backup restore-site instead of reconcile"
             .to_owned(),
     );
     if untold.is_some() {

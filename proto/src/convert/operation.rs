@@ -245,7 +245,7 @@ operations! {
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
         BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile,
-        InstanceApply, InstanceRestore, NetworkApply
+        InstanceApply, InstanceRestore, NetworkApply, SiteRestore
 }
 
 #[cfg(test)]

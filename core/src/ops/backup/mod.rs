@@ -9,6 +9,7 @@ pub(super) mod hardware;
 pub(super) mod listed;
 pub(super) mod owners;
 pub(super) mod remove;
+pub(super) mod site;
 #[cfg(test)]
 mod tests;
 pub(super) mod upload;

@@ -11,6 +11,7 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Export, Instance, Unconfirmed},
     names::{InstanceName, NodeName},
+    offsite::OffsiteChange,
     ops::{
         CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
         examples, lookup, mirror::mirroring, plan_parts, survivors,
@@ -183,6 +184,14 @@ fn plan_adoption(mut plan: Plan, cluster: &Cluster, adoption: &Adoption) -> Plan
         .iter()
         .filter(|(_, it)| instance.volumes().any(|(_, own)| it.call.deletes(own.name)));
     plan.edits.extend(obsolete.map(|(id, _)| Edit::CleanupRemove { id: *id }));
+    // A restore of the site starts the guests that ran.
+    if present.is_empty()
+        && !instance.disks.is_empty()
+        && !instance.up
+        && cluster.instances[&instance.name].up
+    {
+        plan = plan.edit(Edit::Offsite { change: OffsiteChange::AwaitsStart(instance.uuid, true) });
+    }
     let mut adopted = instance.clone();
     // A replica may have been lost, or a permit granted, since the comparison.
     for known in cluster.instances[&instance.name].replicas() {

@@ -7,7 +7,9 @@ use crate::{
     facts::NodeFacts,
     ganeti::{SourceCluster, SourceInstance},
     names::{InstanceName, NodeName},
-    ops::{ClusterReconcile, ExportContext, ImportSource, InstanceAdd, PendingNode, SubmitContext},
+    ops::{
+        ClusterReconcile, ExportContext, ImportSource, InstanceAdd, PendingNode, SiteRestore, SubmitContext,
+    },
     storage::VolumeId,
 };
 
@@ -38,6 +40,8 @@ pub enum Inquiry<'a> {
     GanetiMaster(&'a mut Option<NodeName>),
     /// The differences between the configuration and the nodes.
     Comparison(&'a mut ClusterReconcile),
+    /// What the nodes and a remote have of all instances.
+    Site(&'a mut SiteRestore),
 }
 
 /// The parts of a [`SubmitContext`] that admission finds.

@@ -7,7 +7,7 @@ use muster_core::{
 };
 use tonic::Status;
 
-use super::{ganeti::Reader, import};
+use super::{ganeti::Reader, import, site};
 use crate::leader::{
     backups::records,
     comparison::{Scope, Survey, confirm_now},
@@ -43,6 +43,7 @@ pub(super) async fn complete(term: &LeaderState, cluster: &Cluster, op: &mut Op)
             (*name, *found) = (source.record.name.clone(), Some(source));
         }
         Some(Inquiry::GanetiMaster(found)) => *found = Some(ganeti.master(None).await.map_err(refuse)?),
+        Some(Inquiry::Site(restore)) => site::survey(term, restore).await.map_err(refuse)?,
         Some(Inquiry::Comparison(request)) => {
             let survey = Survey::take(handle, Scope::Named(&request.instances)).await?;
             request.found = Some(Box::new(survey.reconciliation(request)?));

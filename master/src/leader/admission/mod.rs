@@ -13,6 +13,7 @@ mod os;
 mod placement;
 mod protocol;
 mod run;
+mod site;
 mod storage;
 mod stray_guest;
 mod subject;

@@ -7,7 +7,7 @@ use muster_core::{
     comparison::{Evidence, Verdict, compare},
     model::{Cluster, Instance},
     names::{InstanceName, NodeName},
-    ops::{ClusterReconcile, Reconciliation},
+    ops::{ClusterReconcile, Reconciliation, SiteSurvey},
 };
 use muster_proto::v1;
 use tonic::Status;
@@ -86,6 +86,28 @@ impl Survey {
             let instance = &self.cluster.instances[name];
             (instance, compare(&self.cluster, instance, found, keep))
         })
+    }
+
+    /// Returns a node that is not marked offline and has not answered, with the reason.
+    pub(crate) fn awaited_node(&self) -> Option<(&NodeName, &String)> {
+        self.reports.silent.iter().find(|(node, _)| !self.cluster.nodes[*node].offline)
+    }
+
+    /// Adds its findings to those for the restore of a site.
+    pub(crate) fn describe_site(&self, site: &mut SiteSurvey) {
+        for (name, found) in &self.instances {
+            site.add_instance(&self.cluster, &self.cluster.instances[name], found);
+        }
+        for name in &self.busy {
+            site.add_busy(name);
+        }
+        for (node, inventory) in &self.backups {
+            let Ok(inventory) = inventory else { continue };
+            site.missing_exports.extend(inventory.missing.iter().map(|it| it.uuid));
+            if inventory.unlisted.is_empty() {
+                site.backup_nodes.insert(node.clone());
+            }
+        }
     }
 
     pub(crate) fn response(&self) -> v1::CompareWithNodesResponse {

@@ -93,6 +93,29 @@ impl Message for muster_core::ops::InstanceRestore {
     }
 }
 
+impl Message for muster_core::ops::SiteRestore {
+    type Wire = v1::SiteRestore;
+
+    fn read(wire: Self::Wire) -> Result<Self, WireError> {
+        let placement = Field::read("placement", wire.placement)?;
+        Ok(Self {
+            start: wire.start,
+            take_over: wire.take_over,
+            placement,
+            ..Self::new(Field::read("remote", wire.remote)?)
+        })
+    }
+
+    fn write(self) -> Self::Wire {
+        v1::SiteRestore {
+            remote: self.remote.write(),
+            start: self.start,
+            take_over: self.take_over,
+            placement: self.placement.write(),
+        }
+    }
+}
+
 impl Message for ClusterInit {
     type Wire = v1::ClusterInit;
     fn read(wire: v1::ClusterInit) -> Result<Self, WireError> {
