@@ -54,6 +54,9 @@ pub fn compare(cluster: &Cluster, instance: &Instance, found: &Evidence, keep: &
             Err(why) => doubts.push(format!("disk {}: {why}", disk.label(index))),
         }
     }
+    if keep.is_empty() && cluster.is_unconfirmed(instance) {
+        doubts.extend(case.unlisted_disks());
+    }
     if !doubts.is_empty() {
         doubts.extend(
             found.guests.iter().filter(|it| it.is_up).map(|it| format!("a guest runs on {}", it.node)),
@@ -68,6 +71,24 @@ pub fn compare(cluster: &Cluster, instance: &Instance, found: &Evidence, keep: &
 }
 
 impl<'a> Case<'a> {
+    /// Names the volumes that its guest has used, and that belong to no disk in the configuration. A backup would lack them.
+    fn unlisted_disks(&self) -> Vec<String> {
+        let disks = self.instance.disks.iter().chain(self.instance.snapshot_disks().map(|(_, disk)| disk));
+        let known = BTreeSet::from_iter(disks.map(|disk| disk.id));
+        let is_removed =
+            |copy: &FoundCopy| self.cluster.cleanups.values().any(|it| it.call.deletes(copy.volume.name));
+        let mut lines = Vec::new();
+        for copy in self.found.copies.iter().filter(|it| !known.contains(&it.disk) && !is_removed(it)) {
+            if copy.is_written_since(0) {
+                lines.push(format!(
+                    "{}, a disk that the configuration lacks; it stays as an orphan, and no backup will have it",
+                    copy.describe()
+                ));
+            }
+        }
+        lines
+    }
+
     /// Returns a silent node that may have the instance's guest or newest data.
     fn awaited(&self) -> Option<(&'a NodeName, &'a String)> {
         let Case { cluster, instance, found, keep } = *self;
