@@ -44,21 +44,24 @@ impl Engine {
         true
     }
 
-    /// Stops a job's scripts and calls, and leaves the undos that only resume a paused guest to `gnt-job repair`.
+    /// Stops a job's scripts and calls, and leaves the undos that only resume a paused guest or end a drill to `gnt-job repair`.
     fn leave_work(&mut self, id: u64) {
         let job = &self.jobs[&id];
         if job.stage() == Some(&Stage::PreHooks) {
             return self.end_hooks(id, HookPhase::Pre, self.hook_nodes(id, HookPhase::Pre));
         }
+        // The guest of a drill is in no configuration, whatever has become of its job.
+        let is_temporary = job.prepared().is_some_and(|it| it.plan.has_temporary_instance());
         let resumes = |undo: &&Call| {
-            matches!(
-                undo,
-                Call::Node(
-                    _,
-                    NodeCall::Migration(MigrationCall::Cancel { .. })
-                        | NodeCall::Volume(VolumeCall::MoveAbort(_))
+            is_temporary
+                || matches!(
+                    undo,
+                    Call::Node(
+                        _,
+                        NodeCall::Migration(MigrationCall::Cancel { .. })
+                            | NodeCall::Volume(VolumeCall::MoveAbort(_))
+                    )
                 )
-            )
         };
         let begun = job.prepared().into_iter().flat_map(|it| it.plan.steps.iter().take(job.steps_begun));
         let failed = Vec::from_iter(begun.filter_map(Step::undo).filter(resumes).map(|call| FailedUndo {

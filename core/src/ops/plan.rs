@@ -187,6 +187,13 @@ impl Plan {
         self.claims().next()
     }
 
+    /// Whether its commit removes the instance that it adds.
+    pub(crate) fn has_temporary_instance(&self) -> bool {
+        let Some(added) = self.claim() else { return false };
+        let mut later = self.edits.iter().skip_while(|edit| !matches!(edit, Edit::InstancePut { .. }));
+        later.any(|edit| matches!(edit, Edit::InstanceRemove { instance } if *instance == added.name))
+    }
+
     /// Iterates over all instances that it commits. Only a reconciliation has several.
     pub fn claims(&self) -> impl Iterator<Item = &Instance> {
         self.edits.iter().filter_map(|edit| {
