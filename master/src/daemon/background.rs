@@ -73,6 +73,7 @@ pub(crate) fn start(master: &Master) {
         )),
         Task::optional("comparison").run(comparison::keep(handle.clone())),
         Task::optional("pools").run(pools::keep(term.clone())),
+        Task::optional("volumes").run(crate::leader::volumes::run(term.clone())),
         Task::optional("backup-schedules").run(backup_tasks::run(term.clone(), Scope::Schedules)),
         Task::optional("backup-records").run(backups::records::keep(handle.clone())),
         Task::optional("offsite-backups").run(backup_tasks::run(term.clone(), Scope::Offsite)),

@@ -56,4 +56,5 @@ pub(crate) mod sessions;
 pub(crate) mod state;
 pub(crate) mod store_copy;
 pub(crate) mod stray_guests;
+pub(crate) mod volumes;
 pub(crate) mod watcher;

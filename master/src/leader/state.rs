@@ -43,6 +43,7 @@ pub(crate) struct LeaderState {
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) recovery: Arc<Recovery>,
     pub(crate) backup_pauses: Pauses,
+    pub(crate) volumes: super::volumes::Inventory,
     pub(crate) store: PathBuf,
     pub(crate) problems: Arc<Problems>,
     pub(crate) notifier: Arc<Notifier>,

@@ -3,7 +3,6 @@
 mod exports;
 mod hook_sets;
 mod hooks;
-mod pools;
 mod run;
 
 pub(super) use self::run::verify;

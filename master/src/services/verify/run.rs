@@ -5,15 +5,14 @@ use std::collections::BTreeSet;
 use muster_proto::v1;
 use tonic::Status;
 
-use super::{
-    exports::ExportReports, hook_sets::hook_set_findings, hooks::hooks_findings, pools::PoolReports,
-};
+use super::{exports::ExportReports, hook_sets::hook_set_findings, hooks::hooks_findings};
 use crate::{
     leader::{
         checks::{Busy, advice, check},
         hookset,
         running_guests::RunningGuests,
         state::LeaderState,
+        volumes::PoolReports,
     },
     services::{images::image_findings, query::node_hooks},
 };
@@ -38,7 +37,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let sets = hookset::compare(&term.hook_sets, &before, Some(&reached)).await;
     let images = image_findings(&term.handle, &reached).await;
     let exports = ExportReports::collect(&term.handle, &before, &reached).await;
-    let pools = PoolReports::collect(term, &before, &reached).await;
+    let pools = PoolReports::collect(term, &before, &reached, |_| true).await;
     let cluster = term.handle.cluster()?;
     let mut finished = Vec::new();
     for id in busy.finished_since(&term.handle.view) {
@@ -49,6 +48,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let mut findings = check(term, &cluster, &running, &busy, |node| names.contains(node));
     hook_set_findings(&cluster, &sets, &mut findings);
     exports.findings(&term.handle, &cluster, &busy, &mut findings);
+    term.volumes.update(&pools, &cluster, |volume| busy.has_file(volume));
     pools.findings(&cluster, &busy, &mut findings);
     for hooks in &hooks {
         hooks_findings(hooks, &mut findings);

@@ -37,7 +37,15 @@ struct Answer<'a> {
     report: v1::PoolReport,
 }
 
-pub(super) struct PoolReports<'a>(Vec<Answer<'a>>);
+pub(crate) struct PoolReports<'a>(Vec<Answer<'a>>);
+
+/// A volume that is missing, unusable or too small.
+#[derive(Debug)]
+pub(super) struct Defect {
+    /// The node that has reported it.
+    pub(super) node: String,
+    pub(super) text: String,
+}
 
 /// Lists a pool's volumes by node, without those that the nodes' states cover.
 fn expected<'a>(cluster: &'a Cluster, pool: &'a Pool) -> BTreeMap<&'a NodeName, Vec<Expected<'a>>> {
@@ -71,13 +79,15 @@ fn expected<'a>(cluster: &'a Cluster, pool: &'a Pool) -> BTreeMap<&'a NodeName, 
 }
 
 impl<'a> PoolReports<'a> {
-    pub(super) async fn collect(
+    /// Asks the nodes that were reached about some of the pools.
+    pub(crate) async fn collect(
         term: &LeaderState,
         cluster: &'a Cluster,
         reached: &BTreeSet<NodeName>,
+        is_wanted: impl Fn(&Pool) -> bool,
     ) -> Self {
         let (mut questions, nodes) = (Vec::new(), &term.handle.nodes);
-        for pool in cluster.pools.iter() {
+        for pool in cluster.pools.iter().filter(|pool| is_wanted(pool)) {
             let mut by_node = expected(cluster, pool);
             let users = BTreeSet::from_iter(by_node.keys().copied());
             let is_healthy = |node: &&NodeName| match pool.name.is_built_in() {
@@ -128,7 +138,19 @@ impl<'a> PoolReports<'a> {
         PoolReports(join_all(questions).await)
     }
 
-    pub(super) fn findings(&self, cluster: &Cluster, busy: &Busy, findings: &mut Findings) {
+    /// Lists the volumes about which a node has answered, each with its defect.
+    pub(super) fn verdicts(&self) -> impl Iterator<Item = (Uuid, Option<Defect>)> {
+        let answers = self.0.iter().filter(|answer| answer.report.problem.is_none());
+        answers.flat_map(|answer| {
+            let verdicts = answer.verdicts().filter(|(_, verdict)| !matches!(verdict, Verdict::Unchecked));
+            verdicts.map(|(expected, verdict)| {
+                let text = if let Verdict::Defective(text) = verdict { Some(text) } else { None };
+                (expected.volume.name, text.map(|text| Defect { node: answer.report.node.clone(), text }))
+            })
+        })
+    }
+
+    pub(crate) fn findings(&self, cluster: &Cluster, busy: &Busy, findings: &mut Findings) {
         let volumes = cluster
             .instances
             .values()
@@ -145,15 +167,18 @@ impl<'a> PoolReports<'a> {
     }
 }
 
+enum Verdict {
+    Present,
+    /// The node has had no time left to open it.
+    Unchecked,
+    Defective(String),
+}
+
 impl Answer<'_> {
-    fn missing(&self, busy: &Busy, findings: &mut Findings) {
-        let (name, node) = (&self.pool.name, &self.report.node);
+    fn verdicts(&self) -> impl Iterator<Item = (&Expected<'_>, Verdict)> {
         let found =
             BTreeMap::from_iter(self.report.volumes.iter().map(|volume| (volume.id.as_str(), volume)));
-        let mut unchecked = Vec::new();
-        for Expected { volume, size_mib, disk } in
-            self.expected.iter().filter(|it| !busy.has_file(&it.volume.name.to_string()))
-        {
+        self.expected.iter().map(move |expected @ Expected { volume, size_mib, disk }| {
             let id = volume.id();
             let defect = match found.get(id.as_str()) {
                 None => "is missing".to_owned(),
@@ -163,17 +188,29 @@ impl Answer<'_> {
                 Some(v1::VolumeReport { size_bytes: Some(bytes), .. }) if bytes / MIB < *size_mib => {
                     format!("has {} MiB instead of {size_mib}", bytes / MIB)
                 }
-                Some(found) => {
-                    unchecked.extend((found.size_bytes.is_none() && !self.pool.kind.lists).then_some(disk));
-                    continue;
+                Some(v1::VolumeReport { size_bytes: None, .. }) if !self.pool.kind.lists => {
+                    return (expected, Verdict::Unchecked);
                 }
+                Some(_) => return (expected, Verdict::Present),
             };
-            findings.error(
-                "node",
-                node,
-                VerifyCode::NodeDisk,
-                format!("volume {id} in pool {name} ({disk}) {defect}"),
-            );
+            (
+                expected,
+                Verdict::Defective(format!("volume {id} in pool {} ({disk}) {defect}", self.pool.name)),
+            )
+        })
+    }
+
+    fn missing(&self, busy: &Busy, findings: &mut Findings) {
+        let (name, node) = (&self.pool.name, &self.report.node);
+        let mut unchecked = Vec::new();
+        for (expected, verdict) in
+            self.verdicts().filter(|(it, _)| !busy.has_file(&it.volume.name.to_string()))
+        {
+            match verdict {
+                Verdict::Present => {}
+                Verdict::Unchecked => unchecked.push(&expected.disk),
+                Verdict::Defective(text) => findings.error("node", node, VerifyCode::NodeDisk, text),
+            }
         }
         if let Some(text) = listed(&format!("no time was left to check in pool {name}"), unchecked) {
             findings.warning("node", node, VerifyCode::NodeDisk, text);

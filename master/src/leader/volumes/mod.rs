@@ -1,0 +1,9 @@
+//! Compares the volumes of the configuration with the pools. A node's state covers only its storage directory.
+
+mod inventory;
+mod reports;
+
+pub(crate) use self::{
+    inventory::{Inventory, run},
+    reports::PoolReports,
+};
