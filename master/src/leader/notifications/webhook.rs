@@ -5,6 +5,7 @@ use std::time::Duration;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http::header::AUTHORIZATION;
 use muster_host::wall_clock_ms;
+use openidconnect::url::Url;
 use percent_encoding::percent_decode_str;
 use ring::hmac;
 use tokio::task::spawn_blocking;
@@ -31,6 +32,16 @@ pub(super) async fn heartbeat(target: &Target) -> Result<(), String> {
     request(target.clone(), http::Request::builder(), ()).await
 }
 
+/// Turns a URL's credentials into the value of a header. The HTTP library would send them with their percent signs.
+fn take_credentials(url: &mut Url) -> Option<String> {
+    if url.username().is_empty() && url.password().is_none() {
+        return None;
+    }
+    let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+    url.set_username("").and(url.set_password(None)).ok()?;
+    Some(format!("Basic {}", BASE64_STANDARD.encode(Vec::from_iter(percent_decode_str(&pair)))))
+}
+
 async fn request(
     target: Target,
     mut head: http::request::Builder,
@@ -38,14 +49,8 @@ async fn request(
 ) -> Result<(), String> {
     let sent = spawn_blocking(move || {
         let mut url = target.url()?;
-        // The HTTP library would send a URL's credentials with their percent signs.
-        if !url.username().is_empty() || url.password().is_some() {
-            let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
-            let decoded = Vec::from_iter(percent_decode_str(&pair));
-            head = head.header(AUTHORIZATION, format!("Basic {}", BASE64_STANDARD.encode(decoded)));
-            url.set_username("")
-                .and(url.set_password(None))
-                .map_err(|()| "the URL has no host".to_owned())?;
+        if let Some(value) = take_credentials(&mut url) {
+            head = head.header(AUTHORIZATION, value);
         }
         let trusted = if url.scheme() == "https" { target.certificates()? } else { Vec::new() };
         let request = head.uri(url.as_str()).body(body).map_err(|error| error.to_string())?;
@@ -59,4 +64,17 @@ async fn request(
         }
     });
     sent.await.map_err(|error| error.to_string())?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_credentials_of_a_url_are_decoded() {
+        let mut url = Url::parse("https://ann%40example.org:ab%23d==@example.org/in").unwrap();
+        let expected = format!("Basic {}", BASE64_STANDARD.encode("ann@example.org:ab#d=="));
+        assert_eq!((take_credentials(&mut url), url.as_str()), (Some(expected), "https://example.org/in"));
+        assert_eq!(take_credentials(&mut url), None);
+    }
 }
