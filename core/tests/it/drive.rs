@@ -517,11 +517,23 @@ impl Drive {
             .collect()
     }
 
+    /// Takes the record of the job's own failure out of a configuration, if it has attempted a backup task.
+    pub(crate) fn without_failure(&self, mut cluster: Cluster) -> Cluster {
+        let task = muster_core::offsite::TaskKey::of(&cluster, &self.case.op);
+        if task.is_some_and(|it| cluster.offsite.failure(&it).is_some())
+            && let Some(before) = &self.case.cluster
+        {
+            cluster.offsite = before.offsite.clone();
+            cluster.serial -= 1;
+        }
+        cluster
+    }
+
     /// Asserts that nothing is changed: neither the configuration nor a file nor a guest.
     pub(crate) fn assert_unchanged(&self) {
         let name = &self.case.name;
         assert_eq!(
-            crate::lost_replicas::without_losses(self),
+            crate::lost_replicas::without_losses(self).map(|it| self.without_failure(it)),
             self.case.cluster,
             "{name}: the configuration changed"
         );

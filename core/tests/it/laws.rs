@@ -232,7 +232,8 @@ fn an_undo_that_fails_is_recorded_and_the_undoing_goes_on() {
             faults.calls.insert(format!("undo-{broken}"), CallFault::FailBefore);
             let drive = Drive::run(&case, faults);
             assert_eq!(error_kind(&drive), ErrorKind::Failed);
-            assert_eq!(drive.engine.cluster(), case.cluster.as_ref(), "{}", case.name);
+            let cluster = drive.engine.cluster().map(|it| drive.without_failure(it.clone()));
+            assert_eq!(cluster, case.cluster, "{}", case.name);
             // More than one where an earlier step's undo needs the broken one: a guest that still runs on one node is
             // not started on another.
             assert!(!drive.job().failed_undos.is_empty(), "{}", case.name);

@@ -91,7 +91,7 @@ fn paths_links_and_manifests_are_checked() {
     let manifest: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
     let hv = |name: &str, value: &str| json!({ "hv": { name: value } });
     for (pointer, value, words) in [
-        ("/version", json!(3), "newer release"),
+        ("/version", json!(4), "newer release"),
         ("/disks/0/image", json!("../plain/sda.raw"), "the image of disk 0 must be"),
         ("/disks/0/size_mib", json!(0), "size of disk"),
         ("/disks/0/size_mib", json!(1), "instead of 1 MiB"),

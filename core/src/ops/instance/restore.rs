@@ -328,7 +328,11 @@ impl Operation for InstanceRestore {
         let cluster = examples::with_instance(examples::with_backups(), "web1", |it| it.up = false);
         let mut op = InstanceRestore::new(examples::instance_name("web1"), BackupChoice::default());
         op.backup.resolve(&cluster, &op.instance, Purpose::Restore);
-        let moved = InstanceRestore { nodes: vec![examples::node_name("node3")], ..op.clone() };
+        let moved = InstanceRestore {
+            nodes: vec![examples::node_name("node3")],
+            overwrite_disks: vec![examples::device("sdb")],
+            ..op.clone()
+        };
         [op, moved].map(|op| (cluster.clone(), examples::context(), op)).into()
     }
 }

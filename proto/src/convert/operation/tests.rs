@@ -17,7 +17,10 @@ fn every_operation_survives_the_wire() {
         op.write_out_names(&cluster);
         read.write_out_names(&cluster);
         // Nor is what it reads from Ganeti or the nodes.
-        let op = if op.row().op_id.starts_with("OP_GANETI") || op.row().op_id == "OP_CLUSTER_RECONCILE" {
+        let id = op.row().op_id;
+        let op = if id.starts_with("OP_GANETI")
+            || ["OP_CLUSTER_RECONCILE", "OP_BACKUP_RESTORE_SITE"].contains(&id)
+        {
             op.redacted()
         } else {
             op

@@ -145,7 +145,7 @@ fn the_manifest_keeps_its_keys_and_escapes_parameters() {
     let Call::Node(_, NodeCall::ExportPublish { manifest, .. }) = step.call else { panic!("{step:?}") };
     let json: serde_json::Value = serde_json::from_str(&manifest).unwrap();
     let expected = serde_json::json!({
-        "/version": 1, "/memory_mib": 128, "/vcpus": 2, "/mac": "aa:00:00:00:00:01", "/ip": "198.51.100.1",
+        "/version": 3, "/memory_mib": 128, "/vcpus": 2, "/mac": "aa:00:00:00:00:01", "/ip": "198.51.100.1",
         "/network": "lan", "/disks/0/name": "0", "/disks/2/name": "sdb", "/disks/2/image": "sdc.raw",
         "/nics/1/name": "back", "/nics/2/parameters/link": "br7", "/parameters/os/motd": r#"say "hi" \ bye"#,
     });
