@@ -1,6 +1,6 @@
 //! The order and the state of listed backups, as the master's catalogue has them.
 
-use muster_core::catalogue::State;
+use muster_core::backup_state::State;
 use muster_proto::v1::ExportInfo;
 
 /// Returns a key that sorts the backups of an instance from the oldest. A master before 0.4.0 reports only their times.

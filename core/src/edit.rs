@@ -549,7 +549,7 @@ fn fill_export(export: &mut Export, outputs: &[Output]) {
     if let Some(path) = outputs.iter().find_map(|output| output.path.clone()) {
         export.path = path;
     }
-    export.settle_blank_disks(outputs);
+    export.settle_blank_disks(|index| outputs.iter().any(|output| output.empty_disks.contains(&index)));
     if let Some(generation) = &mut export.generation {
         generation.is_incremental = outputs.iter().any(|output| output.continues_chain);
         generation.stored_bytes = outputs.iter().find_map(|output| output.stored_bytes).unwrap_or(0);

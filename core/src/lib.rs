@@ -4,6 +4,8 @@
 
 pub mod access;
 pub mod amounts;
+pub mod backup_health;
+pub mod backup_state;
 pub mod calls;
 pub mod catalogue;
 pub mod certificates;

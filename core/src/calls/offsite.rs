@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use super::{BackupCall, BackupImage, Call, Image, MasterCall, NodeCall};
 use crate::{
-    catalogue::State,
+    backup_state::State,
     hooks::{DRILL_DIRECTORY, Env},
     names::{GenerationName, NodeName, RemoteName},
     offsite::{Label, RemoteAccess, TakeOver, Upload},

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
-use super::{Catalogue, Entry, Place, State};
+use super::{Catalogue, Entry, Place};
 use crate::{
+    backup_state::State,
     names::{NodeName, RemoteName},
     refusal::Refusal,
 };

@@ -1,10 +1,11 @@
-//! Tests of the choice among backups, and of their expiry. `tests/sim` has a model of all their uses together.
+//! Tests of the choice among backups, and of their expiry. `tests/it/backup_model` has a model of all their uses together.
 
 use serde_json::json;
 use uuid::Uuid;
 
 use super::*;
 use crate::{
+    backup_state::{State, expired},
     model::Cluster,
     offsite::{Catalog, Kind, Label, Selection, TakeOver},
     ops::examples,

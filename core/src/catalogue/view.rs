@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use super::{Entry, Place, State, sequences};
+use super::{Entry, Place};
 use crate::{
-    model::{Cluster, Export, Instance},
+    backup_state::State,
+    model::{Cluster, Export, Instance, backup::sequences},
     names::InstanceName,
     offsite::{Label, Listing, Remote},
 };
@@ -143,4 +144,13 @@ fn recorded(cluster: &Cluster, instance: &Instance, remote: &Remote) -> Option<(
         is_superseded: false,
     };
     Some((entry, history.heads.contains_key(&remote.uuid)))
+}
+
+impl Label {
+    /// Returns its project, if this cluster has it. A project of another cluster is matched by its name.
+    pub fn project_in(&self, cluster: &Cluster) -> Option<Uuid> {
+        let by_uuid = self.project.and_then(|uuid| cluster.project(uuid));
+        let name = self.project_name.as_ref().filter(|_| self.cluster != cluster.uuid);
+        by_uuid.or_else(|| cluster.project_named(name?).ok()).map(|it| it.uuid)
+    }
 }

@@ -4,10 +4,7 @@ use uuid::Uuid;
 
 use super::{Engine, Now, Outcome, Stage};
 use crate::{
-    catalogue::{
-        self,
-        evidence::{self, FailedJob},
-    },
+    backup_health::evidence::{self, FailedJob},
     edit::Edit,
     model::backup::ExportChange,
     offsite::OffsiteChange,
@@ -37,7 +34,7 @@ impl Engine {
             return (Vec::new(), false);
         };
         let proven = evidence::of_success(cluster, &job.submission.op, &prepared.plan, outputs);
-        (proven, catalogue::is_pruning_unsafe(cluster, &prepared.plan, outputs))
+        (proven, evidence::is_pruning_unsafe(cluster, &prepared.plan, outputs))
     }
 
     /// Commits the damage that a failed step has found, whatever becomes of its job.

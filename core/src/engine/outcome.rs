@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    catalogue::evidence::error_line,
+    backup_health::evidence::error_line,
     hooks::{Objection, summaries},
     name_ranges::name_ranges,
     refusal::Cause,

@@ -42,7 +42,7 @@ pub struct Export {
     pub os: OsName,
     /// Milliseconds since 1970.
     pub created_ms: u64,
-    /// Its [place in the lineage](crate::catalogue); `None` if it is from before 0.4.0.
+    /// Its [place in the lineage](super::backup::sequences); `None` if it is from before 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sequence: Option<u64>,
     /// Whether the guest was down while it was copied.

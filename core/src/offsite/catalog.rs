@@ -156,6 +156,11 @@ impl Catalog {
         files.iter().filter(|id| !self.read.contains(id)).collect()
     }
 
+    /// Whether a backup is complete, and part of the lineage.
+    pub fn has(&self, id: Uuid) -> bool {
+        self.backups.iter().any(|it| it.label.id == id && !it.is_superseded)
+    }
+
     /// Returns the snapshot whose segments an upload need not read: its own checkpoint, or else the instance's last one.
     pub fn parent(&self, new: &Label) -> Option<&SnapshotId> {
         let own = self.data.iter().filter(|(_, it)| it.owner == new.owner);

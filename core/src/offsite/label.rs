@@ -4,8 +4,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    catalogue::State,
-    model::Cluster,
+    backup_state::State,
     names::{InstanceName, ProjectName},
 };
 
@@ -93,13 +92,6 @@ impl Label {
     /// Returns its sequence number, or else its time.
     pub fn raw_sequence(&self) -> u64 {
         self.sequence.unwrap_or(self.created_ms)
-    }
-
-    /// Returns its project, if this cluster has it. A project of another cluster is matched by its name.
-    pub fn project_in(&self, cluster: &Cluster) -> Option<Uuid> {
-        let by_uuid = self.project.and_then(|uuid| cluster.project(uuid));
-        let name = self.project_name.as_ref().filter(|_| self.cluster != cluster.uuid);
-        by_uuid.or_else(|| cluster.project_named(name?).ok()).map(|it| it.uuid)
     }
 
     /// Returns the value for restic's `--tag`.

@@ -21,5 +21,5 @@ pub use self::{
     secrets::Secrets,
     state::{BackupHistory, Damage, Offsite, Proof, Remote, RemoteAccess, RemoteState, Upload, UploadHead},
     task::{Failure, TaskKey, TaskKind},
-    writing::TakeOver,
+    writing::{LOST, REMOTE_DAMAGED, SUPERSEDED, TakeOver},
 };

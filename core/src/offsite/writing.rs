@@ -10,12 +10,16 @@ use super::{
     claim::{self, Head},
 };
 use crate::{
-    catalogue::{self, evidence},
+    backup_state,
     hooks::timestamp,
     retention::Retention,
     time_zone::{DAY_MS, TimeZone},
 };
 
+/// The phrases by which the master knows these errors of a node from an outage.
+pub const REMOTE_DAMAGED: &str = "the repository is damaged";
+pub const LOST: &str = "the remote lacks uploaded backups";
+pub const SUPERSEDED: &str = "this cluster is no longer the remote's writer";
 /// Pruning spares the data of an unfinished upload until its generation has this age.
 const UNFINISHED_MS_MAX: u64 = 30 * DAY_MS;
 /// The most lost uploads that an error names.
@@ -43,8 +47,8 @@ impl Catalog {
     pub fn require_writer(&self, cluster: Uuid, own: Option<Uuid>) -> Result<(), String> {
         match claim::newest(&self.claims, cluster) {
             newest if newest.map(|it| it.id) == own => Ok(()),
-            Some(newest) => Err(format!("{} since {}", evidence::SUPERSEDED, timestamp(newest.created_ms))),
-            None => Err(format!("{}: the record of its take-over is gone", evidence::SUPERSEDED)),
+            Some(newest) => Err(format!("{} since {}", SUPERSEDED, timestamp(newest.created_ms))),
+            None => Err(format!("{}: the record of its take-over is gone", SUPERSEDED)),
         }
     }
 
@@ -124,7 +128,7 @@ impl Catalog {
         } else {
             String::new()
         };
-        Err(format!("{}: {}{more}", evidence::LOST, names.join(", ")))
+        Err(format!("{}: {}{more}", LOST, names.join(", ")))
     }
 
     /// Refuses a remote on which a record of a cluster, or of any, has lost its data.
@@ -137,10 +141,7 @@ impl Catalog {
                 return Err(format!(
                     "{}: the disks of generation {} of {} are gone: upload it again, or run gnt-backup remote prune \
                      --forget {}",
-                    evidence::REMOTE_DAMAGED,
-                    label.generation,
-                    label.name,
-                    label.id
+                    REMOTE_DAMAGED, label.generation, label.name, label.id
                 ));
             }
         }
@@ -162,7 +163,7 @@ impl Catalog {
         for mut labels in lineages.into_values() {
             labels.dedup_by_key(|it| it.id);
             let facts = Vec::from_iter(labels.iter().map(|it| (it.created_ms, it.state)));
-            for index in catalogue::expired(&facts, retention, &TimeZone::default()) {
+            for index in backup_state::expired(&facts, retention, &TimeZone::default()) {
                 if !recorded.contains(&(labels[index].owner, labels[index].created_ms)) {
                     expired.insert(labels[index].id);
                 }

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use muster_core::catalogue::evidence::FILE_DAMAGED;
+use muster_core::backup_health::evidence::FILE_DAMAGED;
 use muster_host::FileError;
 
 use crate::{

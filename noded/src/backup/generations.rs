@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, fs::File, os::unix::fs::MetadataExt, path::Path};
 
 use muster_core::{
+    backup_health::evidence::GENERATIONS_DAMAGED,
     calls::Output,
-    catalogue::evidence::GENERATIONS_DAMAGED,
     model::{Export, backup::manifest},
     names::{GenerationName, NodeName},
 };

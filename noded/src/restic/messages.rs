@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use muster_core::{catalogue::evidence::REMOTE_DAMAGED, text::visible_line};
+use muster_core::{offsite::REMOTE_DAMAGED, text::visible_line};
 
 const LINES_MAX: usize = 5;
 const LINE_CHARS_MAX: usize = 300;

@@ -241,7 +241,7 @@ pub fn manifest_paths(request: v1::ReadManifestRequest) -> Result<(FilePath, Vec
 pub fn export_infos<'a>(cluster: &Cluster, exports: impl Iterator<Item = &'a Export>) -> Vec<v1::ExportInfo> {
     let owners = BTreeMap::from_iter(cluster.instances.values().map(|it| (Some(it.uuid), it)));
     let exports = Vec::from_iter(exports);
-    let sequences = muster_core::catalogue::sequences(exports.iter().copied());
+    let sequences = muster_core::model::backup::sequences(exports.iter().copied());
     let info = |export: &Export| {
         let owner = owners.get(&export.owner);
         let project = export.project.or(owner.map(|it| it.project));

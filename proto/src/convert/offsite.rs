@@ -1,8 +1,8 @@
 //! Converts remotes and their backups between protobuf and core types.
 
 use muster_core::{
+    backup_state::State,
     calls::RemoteTask,
-    catalogue::State,
     model::backup::Retention,
     names::{InstanceName, RemoteName},
     offsite::{

@@ -2,15 +2,19 @@
 
 mod generation;
 pub mod manifest;
+mod order;
 mod ownership;
 mod record;
 mod schedule;
+mod state;
 
 pub use self::{
     generation::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation},
+    order::{next_sequence, sequences, sort_by_age},
     ownership::ExportChange,
     record::Record,
     schedule::{BackupSchedule, BackupSchedules, Drills, TimeOfDay},
+    state::expected_state,
 };
 pub use crate::{
     retention::Retention,

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::sort_by_age;
 use crate::{
-    catalogue::sort_by_age,
     model::{Cluster, Export, Instance},
     names::{InstanceName, NodeName},
 };

@@ -6,8 +6,7 @@ use uuid::Uuid;
 
 use crate::{
     calls::{BackupCall, BackupImage, Image},
-    catalogue::sort_by_age,
-    model::{Cluster, Disk, Instance},
+    model::{Cluster, Disk, Instance, backup::sort_by_age},
     ops::{Plan, plan_parts},
 };
 

@@ -1,8 +1,8 @@
 //! The parts of a plan that delete exports.
 
 use crate::{
+    backup_state::{self, State},
     calls::{BackupCall, Call, NodeCall},
-    catalogue::{self, State},
     edit::Edit,
     model::{
         Export,
@@ -19,7 +19,8 @@ pub(super) fn expired(
     zone: &TimeZone,
 ) -> Vec<Export> {
     let older = exports.iter().rev().map(|it| (it.created_ms, it.state()));
-    let positions = catalogue::expired(&Vec::from_iter(std::iter::once(new).chain(older)), retention, zone);
+    let positions =
+        backup_state::expired(&Vec::from_iter(std::iter::once(new).chain(older)), retention, zone);
     positions.into_iter().rev().map(|position| exports[exports.len() - position].clone()).collect()
 }
 

@@ -8,13 +8,12 @@ use serde::{Deserialize, Serialize};
 use super::{capture, deletion, generation, owners};
 use crate::{
     calls::{Call, Image, NodeCall},
-    catalogue::{self, next_sequence},
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
     model::{
         Cluster, Export, ExportedDisk, ExportedNic, Instance, InstanceParams, Unconfirmed,
-        backup::{Retention, TimeZone, manifest},
+        backup::{Retention, TimeZone, expected_state, manifest, next_sequence},
     },
     names::{InstanceName, NodeName, RemoteName, ScheduleName},
     ops::{
@@ -245,8 +244,7 @@ impl Operation for BackupExport {
         } else {
             let mut plain = given.cluster.exports_of(instance, &self.node);
             plain.retain(|it| it.generation.is_none());
-            let new =
-                (given.context.now_ms, catalogue::expected_state(given.cluster, instance.uuid, &self.node));
+            let new = (given.context.now_ms, expected_state(given.cluster, instance.uuid, &self.node));
             (None, deletion::expired(&plain, new, Retention::default(), &TimeZone::default()))
         };
         let export = Export {

@@ -9,11 +9,10 @@ use super::{
 };
 use crate::{
     calls::{BackupCall, BackupImage, GenerationRef, Image},
-    catalogue,
     edit::Edit,
     model::{
         Cluster, Disk, Export, ExportedDisk, Instance,
-        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention},
+        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention, expected_state},
     },
     names::GenerationName,
     ops::{BackupUpload, CheckInput, Plan, Refusal, lookup, plan_parts},
@@ -111,7 +110,7 @@ pub(super) fn check(
     }
     let all = generations(op, given.cluster, instance);
     let own = Vec::from_iter(all.iter().copied().filter(|export| is_counted(op, export)));
-    let new = (given.context.now_ms, catalogue::expected_state(given.cluster, instance.uuid, &op.node));
+    let new = (given.context.now_ms, expected_state(given.cluster, instance.uuid, &op.node));
     let schedule = op.schedule.as_ref().and_then(|name| given.cluster.backup_schedules.get(name));
     let zone = schedule.map(|it| it.time_zone.clone()).unwrap_or_default();
     let mut pruned = deletion::expired(&own, new, retention(op, given.cluster)?, &zone);

@@ -9,10 +9,13 @@ use uuid::Uuid;
 use super::choice::BackupChoice;
 use crate::{
     calls::{BackupCall, RemoteTask},
-    catalogue::{self, Catalogue, Purpose},
+    catalogue::{Catalogue, Purpose},
     edit::Edit,
     locks::{LockName, Locks},
-    model::{Cluster, Export, backup::ExportChange},
+    model::{
+        Cluster, Export,
+        backup::{ExportChange, sequences},
+    },
     names::{GenerationName, InstanceName, NodeName, RemoteName},
     offsite::{Label, OffsiteChange},
     ops::{
@@ -102,7 +105,7 @@ impl Operation for BackupUpload {
             name: export.instance.to_string(),
             project,
             project_name: project.and_then(|uuid| given.cluster.project(uuid)).map(|it| it.name.clone()),
-            sequence: Some(catalogue::sequences(chain)[&export.uuid]),
+            sequence: Some(sequences(chain)[&export.uuid]),
             claim: remote.state.claim,
             state: export.blankness(),
             generation,

@@ -121,3 +121,25 @@ impl Draft<'_> {
 pub(super) fn is_restored(export: &Export, disk: &Disk) -> bool {
     export.disks.iter().any(|saved| saved.slot == disk.slot)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ops::examples;
+
+    #[test]
+    fn a_backup_without_identities_is_refused_only_on_evidence() {
+        let cluster = examples::with_backups();
+        let differs = |change: fn(&mut Disk)| {
+            let mut instance = cluster.instances[&examples::instance_name("web1")].clone();
+            let mut export = cluster.exports.values().find(|it| it.generation.is_some()).unwrap().clone();
+            export.disks.iter_mut().for_each(|disk| disk.id = None);
+            change(&mut instance.disks[1]);
+            difference(&instance, 1, &export, 1).is_some()
+        };
+        assert!(!differs(|_| {}) && !differs(|disk| disk.size_mib *= 2) && !differs(|disk| disk.name = None));
+        assert!(differs(|disk| disk.origin = Some(disk.id)));
+        assert!(differs(|disk| disk.name = crate::devices::DeviceName::parse("pgdata")));
+        assert!(differs(|disk| (disk.name, disk.size_mib) = (None, 8)));
+    }
+}

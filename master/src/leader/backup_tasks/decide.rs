@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
-    catalogue::tasks::{Next, Task},
+    backup_health::tasks::{Next, Task},
     model::Cluster,
     names::NodeName,
     offsite::{TaskKey, TaskKind},
@@ -156,7 +156,7 @@ mod tests {
     use std::sync::Arc;
 
     use muster_core::{
-        catalogue::tasks,
+        backup_health::tasks,
         model::backup::{DAY_MS, Drills},
         names::InstanceName,
         offsite::{BackupHistory, Failure, Proof},

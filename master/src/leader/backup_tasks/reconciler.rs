@@ -7,7 +7,7 @@ use std::{
 };
 
 use muster_core::{
-    catalogue::tasks::{self, Next, Task},
+    backup_health::tasks::{self, Next, Task},
     engine::Job,
     model::Cluster,
     offsite::{TaskKey, TaskKind},

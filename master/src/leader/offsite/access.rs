@@ -3,8 +3,9 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use muster_core::{
+    backup_health::evidence,
     calls::{Call, RemoteTask},
-    catalogue::{Purpose, evidence},
+    catalogue::Purpose,
     engine::{Input, Job},
     model::Cluster,
     names::{InstanceName, NodeName},

@@ -3,7 +3,7 @@
 use std::{cell::RefCell, collections::BTreeMap, io::Read};
 
 use muster_core::{
-    catalogue::evidence::BACKUP_DAMAGED,
+    backup_health::evidence::BACKUP_DAMAGED,
     model::Export,
     offsite::{RemoteAccess, Segments, SnapshotId},
 };

@@ -108,7 +108,7 @@ pub(super) fn upload(
     tell: ProgressFn<'_>,
 ) -> Result<()> {
     let catalog = restic.writer_catalog(label)?;
-    if !verifies && catalog.backups.iter().any(|it| it.label.id == label.id && !it.is_superseded) {
+    if !verifies && catalog.has(label.id) {
         return Ok(());
     }
     let (manifest, sizes) = generations::read_manifest(directory, name)?;

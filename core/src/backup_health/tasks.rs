@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use super::{State, sort_by_age};
 use crate::{
+    backup_state::State,
     model::{
         Cluster, Export, Instance,
-        backup::{BackupSchedule, DAY_MS, Drills},
+        backup::{BackupSchedule, DAY_MS, Drills, sort_by_age},
     },
     names::{InstanceName, NodeName, RemoteName, ScheduleName},
     offsite::{Remote, TaskKey, TaskKind},

@@ -5,13 +5,18 @@
 
 use uuid::Uuid;
 
-use super::{sequences, tasks};
+use super::tasks;
 use crate::{
     calls::{BackupCall, BackupImage, Call, Image, MasterCall, NodeCall, Output, RemoteTask},
     edit::Edit,
-    model::{Cluster, Export, Instance, backup::ExportChange},
+    model::{
+        Cluster, Export, Instance,
+        backup::{ExportChange, expected_state, sequences},
+    },
     names::{GenerationName, RemoteName},
-    offsite::{Damage, Failure, Listing, OffsiteChange, Remote, TaskKey, TaskKind},
+    offsite::{
+        Damage, Failure, LOST, Listing, OffsiteChange, REMOTE_DAMAGED, Remote, SUPERSEDED, TaskKey, TaskKind,
+    },
     ops::{Op, Plan},
     text::visible_line,
 };
@@ -20,11 +25,8 @@ use crate::{
 pub const FILE_DAMAGED: &str = "which is damaged";
 /// Precedes the numbers of the generations that have failed a verification.
 pub const GENERATIONS_DAMAGED: &str = "damaged generations: ";
-pub const REMOTE_DAMAGED: &str = "the repository is damaged";
 /// The segments of a disk on a remote are not those of its record.
 pub const BACKUP_DAMAGED: &str = "the backup is damaged";
-pub const LOST: &str = "the remote lacks uploaded backups";
-pub const SUPERSEDED: &str = "this cluster is no longer the remote's writer";
 /// The words for a wrong checksum in a generation and in a plain export, which nodes of every release use.
 const WRONG_CHECKSUM: [&str; 2] = ["does not match its checksum", "SHA256SUMS"];
 /// The longest stored error; `gnt-job info` has all of it.
@@ -242,4 +244,20 @@ pub fn of_success(cluster: &Cluster, op: &Op, plan: &Plan, outputs: &[Output]) -
         edits.push(offsite(OffsiteChange::AwaitsStart(instance.uuid, false)));
     }
     edits
+}
+
+/// Whether the steps of a plan have found the backups that would stay to be worse than it has assumed.
+pub fn is_pruning_unsafe(cluster: &Cluster, plan: &Plan, outputs: &[Output]) -> bool {
+    let mut is_unsafe = outputs.iter().any(|output| output.kept_is_damaged);
+    for edit in &plan.edits {
+        // An export that was found on its node has its path already.
+        if let Edit::ExportPut { export } = edit
+            && let (true, Some(owner)) = (export.path.is_empty(), export.owner)
+        {
+            let mut new = Export::clone(export);
+            new.settle_blank_disks(|index| outputs.iter().any(|output| output.empty_disks.contains(&index)));
+            is_unsafe |= new.blankness() > expected_state(cluster, owner, &new.node);
+        }
+    }
+    is_unsafe
 }
