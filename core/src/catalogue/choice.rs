@@ -83,6 +83,15 @@ impl Catalogue {
         }
         self.settle_owner(request, &mut candidates)?;
         prefer(&mut candidates, |it| !it.is_superseded);
+        if let Some(newest) = candidates.last().filter(|it| it.is_superseded && request.generation.is_none())
+        {
+            return Err(Refusal::invalid(format!(
+                "{} is from a cluster that had lost the remote: to take it, specify {}={}",
+                newest.describe(),
+                request.id_flag(),
+                newest.id
+            )));
+        }
         if request.generation.is_none() {
             return self.newest(request, &candidates);
         }
@@ -199,6 +208,9 @@ impl Catalogue {
         let mut warnings = Vec::new();
         if let Some(fault) = chosen.state.fault() {
             warnings.push(format!("{} {fault}", chosen.describe()));
+        }
+        if chosen.is_superseded {
+            warnings.push(format!("{} is from a cluster that had lost the remote", chosen.describe()));
         }
         let mut named = Vec::new();
         for entry in self.entries.iter().rev() {
