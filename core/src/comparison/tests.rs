@@ -102,3 +102,16 @@ fn only_a_silent_node_of_the_instance_holds_it() {
     assert_eq!(verdict(&silent("node3", [own, None]), &["node2"]), "agrees node2 stale");
     assert_eq!(verdict(&silent("node1", [None, None]), &[]), "node1 is unreachable");
 }
+
+#[test]
+fn a_disk_that_the_configuration_lacks_holds_its_instance() {
+    let mut found = evidence([Some((OWN, Some(Ready))), Some((COPY, None))]);
+    assert!(verdict(&found, &[]).starts_with("agrees"));
+    found.copies.push(FoundCopy {
+        disk: uuid::Uuid::max(),
+        volume: uuid::Uuid::max().into(),
+        ..found.copies[0].clone()
+    });
+    assert_eq!(verdict(&found, &[]), "undecided");
+    assert!(verdict(&found, &["node2"]).starts_with("agrees"));
+}
