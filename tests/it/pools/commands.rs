@@ -115,6 +115,27 @@ fn verify_reports_missing_and_orphaned_volumes_and_a_lost_pool_as_neither() {
 }
 
 #[test]
+fn a_lost_volume_is_a_problem_in_an_added_pool_without_verify() {
+    let cluster = Cluster::up(1);
+    let dir = directory_pool(&cluster, "nfs", "sharedfile");
+    cluster.ok("instance add --pool nfs -n node1 -s 8M -o none --no-start web1");
+    sh(&format!("rm {dir}/*.raw"));
+    let is_reported = || cluster.gnt("cluster status").stdout.contains("(disk 0 of web1) is missing");
+    assert!(crate::cluster::wait_until(std::time::Duration::from_secs(150), || {
+        std::thread::sleep(std::time::Duration::from_millis(500));
+        is_reported()
+    }));
+}
+
+#[test]
+fn a_clone_waits_for_the_active_disks_of_its_source() {
+    let cluster = Cluster::up(1);
+    cluster.ok("instance add -t file -n node1 -s 1M -o none --no-start web1");
+    cluster.ok("instance activate-disks web1");
+    cluster.gnt("instance clone web1 copy").exits(1).says(&["deactivate-disks web1"]);
+}
+
+#[test]
 fn an_adopted_volume_is_never_installed_on_and_survives_an_undo() {
     let cluster = Cluster::up(2);
     let dir = directory_pool(&cluster, "old", "file");

@@ -132,6 +132,28 @@ fn shared_disks_wait_for_the_fence_and_mirrors_do_not() {
 }
 
 #[test]
+fn a_fence_does_not_wait_for_a_drill_that_has_read_from_the_node() {
+    let cluster = cluster(4);
+    cluster.ok("cluster modify --fence-command /bin/true");
+    cluster.ok("instance add -t sharedfile -n node4 -s 8M -m 32M -o none -B on_failure=recover shared");
+    cluster.ok("instance add -t file -n node2 -s 1M -m 32M -o none web1");
+    cluster.ok("backup export -n node4 --incremental web1");
+    let held = cluster.dir().join("held");
+    cluster.script(
+        3,
+        "backup-drill.d",
+        "10-wait",
+        &format!("touch {0}; while [ -e {0} ]; do sleep 0.1; done", held.display()),
+    );
+    cluster.ok("hooks policy set backup-drill.d kill_limit=30m");
+    cluster.submit("backup drill -n node3 web1");
+    wait_for("the script runs", || held.exists());
+    cluster.devcluster(&["kill", "node4"]).exits(0);
+    runs_elsewhere(&cluster, "shared");
+    std::fs::remove_file(held).unwrap();
+}
+
+#[test]
 fn a_host_whose_kernel_answers_is_not_recovered() {
     let cluster = with_instance();
     cluster.gnt("node recover node1").exits(1).says(&["is the master"]);
