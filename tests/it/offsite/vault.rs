@@ -16,6 +16,18 @@ use crate::{
 /// restic repeats a failed request for up to a minute, and the master a failed upload after growing pauses.
 pub(super) const LIMIT: Duration = Duration::from_secs(400);
 
+pub(crate) const KEEP_ONE: &str = "--keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0";
+/// Shell functions for the manual's commands on the master: the daemons of a test cluster are no services.
+pub(super) const ON_MASTER: &str = r#"systemctl() { muster-devcluster ${1/stop/kill} master; }
+    muster-masterd() { command muster-masterd --config $MUSTER_DIR/node1/masterd.toml "$@"; }"#;
+
+pub(crate) fn restart_master(cluster: &Cluster) {
+    for verb in ["kill", "start"] {
+        cluster.devcluster(&[verb, "master"]).exits(0);
+    }
+    cluster.ok("node list --live");
+}
+
 pub(crate) fn has_fuse() -> bool {
     let opened = fs::File::options().read(true).write(true).open("/dev/fuse");
     opened.inspect_err(|_| not_run("uploads to a remote: these need /dev/fuse")).is_ok()
@@ -27,7 +39,7 @@ pub(super) fn script(name: &str) -> PathBuf {
 
 pub(crate) struct Vault {
     /// Has `vault.key` and `s3.env`, and outlives clusters.
-    pub(super) safe: tempfile::TempDir,
+    pub(crate) safe: tempfile::TempDir,
     pub(super) location: String,
 }
 
@@ -39,7 +51,7 @@ impl Vault {
     }
 
     /// Runs shell lines with `gnt-*` for this cluster, and with the variables for restic.
-    pub(super) fn sh(&self, cluster: &Cluster, lines: &str) -> Output {
+    pub(crate) fn sh(&self, cluster: &Cluster, lines: &str) -> Output {
         let mut command = Command::new("bash");
         let (env, programs) = (cluster.dir().join("env"), devcluster_program().with_file_name(""));
         let prelude = format!(
@@ -53,6 +65,23 @@ impl Vault {
             .env("RESTIC_PASSWORD_FILE", self.safe.path().join("vault.key"));
         command.env("RESTIC_CACHE_DIR", self.safe.path().join("cache"));
         start(command, "").finish_within(LIMIT)
+    }
+
+    /// Returns a block of commands from `site-is-gone.md`, for this repository and a test cluster's name.
+    pub(super) fn block(&self, heading: &str, number: usize) -> String {
+        let (_, below) = include_str!("../../../docs/site-is-gone.md")
+            .split_once(&format!("# {heading}\n"))
+            .expect(heading);
+        let block = below.split("```\n").skip(1).step_by(2).nth(number).unwrap();
+        block
+            .replace("s3:https://s3.example.org/backups", &self.location)
+            .replace("fetch-config prod", "fetch-config dev")
+    }
+
+    /// Restores the configuration on a new master, as the manual says.
+    pub(crate) fn restore_configuration(&self, cluster: &Cluster) {
+        let lines = self.block("Restoring the master", 0).replace("--credentials-file s3.env", "");
+        self.sh(cluster, &format!("{ON_MASTER}\n{lines}")).exits(0);
     }
 
     /// Creates it, and waits for the first upload of the configuration.
