@@ -210,7 +210,7 @@ impl Promotion<'_> {
             watcher: Arc::new(Watcher::load(records)?),
             recovery: Arc::new(Recovery::load(records)?),
             backup_pauses: Default::default(),
-            volumes: Default::default(),
+            lost_volumes: Default::default(),
             store: self.config.store(),
             sessions: crate::leader::sessions::Sessions::load(records)?,
             problems: Arc::new(Problems::load(records)?),

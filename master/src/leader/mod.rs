@@ -6,13 +6,14 @@
 //! | `events`, [`host_facts`], [`enrol`] | event hooks, stored host facts, enrolment of new nodes |
 //! | `reconcile` | the parts that reconcilers share: fresh node states, busy instances, back-off, submission |
 //! | `hookset`, `images`, `mirrors` | distribution of the hook set and of images, and repair of mirrors |
-//! | `watcher`, `backups` | automatic restarts of guests, and scheduled backups |
+//! | `watcher`, `backups`, `lost_volumes` | automatic restarts of guests; the records of backups, and of missing volumes |
 //! | `comparison`, `stray_guests` | the comparison of the configuration with the nodes, and guests on the wrong node |
 //! | `master_address`, `election_job` | the master's IP address, and the job that reports an election to hooks |
 //! | `guest_reports`, `running_guests` | the status of instances, from the nodes' reports |
 //! | `durable`, `event_log`, `problems`, [`notifications`] | records outside the configuration, events, and their delivery |
 //! | `state`, [`master`] | the structures that own the subsystems above |
-//! | `checks`, `monitor` | the checks of `verify`, and the tasks that turn their findings into problems and events |
+//! | `backup_tasks` | the scheduler of backups, uploads and drills |
+//! | `checks`, `volumes`, `monitor` | the checks of `verify`, and the tasks that turn their findings into problems and events |
 //! | `admission` | the checks with the nodes that every job passes |
 //! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
 //! | [`driver_thread`] | the thread that owns the driver |
@@ -39,6 +40,7 @@ pub(crate) mod hookset;
 pub mod host_facts;
 pub(crate) mod http_client;
 pub(crate) mod images;
+pub(crate) mod lost_volumes;
 pub mod master;
 pub(crate) mod master_address;
 pub(crate) mod master_calls;

@@ -20,7 +20,7 @@ use muster_host::{error_chain, lock, wall_clock_ms};
 use muster_proto::transport::Identity;
 
 use super::{
-    backup_tasks::Pauses, cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets,
+    backups::Pauses, cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets,
     host_facts::HostFactsStore, images::Fetches, master_address::AddressManager, notifications::Notifier,
     problems::Problems, recovery::Recovery, watcher::Watcher,
 };
@@ -43,7 +43,7 @@ pub(crate) struct LeaderState {
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) recovery: Arc<Recovery>,
     pub(crate) backup_pauses: Pauses,
-    pub(crate) volumes: super::volumes::Inventory,
+    pub(crate) lost_volumes: super::lost_volumes::LostVolumes,
     pub(crate) store: PathBuf,
     pub(crate) problems: Arc<Problems>,
     pub(crate) notifier: Arc<Notifier>,

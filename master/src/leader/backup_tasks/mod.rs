@@ -8,5 +8,5 @@ mod reconciler;
 
 pub(crate) use self::{
     decide::{BackupStatus, Decided},
-    reconciler::{Pauses, Scope, run, survey},
+    reconciler::{Scope, run, survey},
 };

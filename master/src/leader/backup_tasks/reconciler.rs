@@ -1,8 +1,8 @@
 //! The loop that submits the jobs of tasks that are due.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    collections::BTreeMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -12,7 +12,7 @@ use muster_core::{
     model::Cluster,
     offsite::{TaskKey, TaskKind},
 };
-use muster_host::{lock, wall_clock_ms};
+use muster_host::wall_clock_ms;
 use tokio::time::sleep;
 
 use super::decide::{Decided, Observed, TaskJob, decide};
@@ -21,7 +21,7 @@ use crate::{
     leader::{
         backups::records,
         offsite,
-        reconcile::{Backoff, BusyInstances, Schedule, Submitter, fresh_states, routine},
+        reconcile::{BusyInstances, Submitter, fresh_states, routine},
         state::LeaderState,
     },
 };
@@ -51,45 +51,6 @@ impl Scope {
         let next_ms = all.iter().filter_map(|it| it.task.due_ms).min().unwrap_or(0);
         let idle = IDLE_PERIOD_PER_BACKUP * u32::try_from(all.len()).unwrap_or(0);
         PERIOD.max(pass * 19).max(idle.min(Duration::from_millis(next_ms.saturating_sub(wall_clock_ms()))))
-    }
-}
-
-fn retries(kind: TaskKind) -> Schedule {
-    let (first_s, max_s) = match kind {
-        // Every attempt may freeze the guest and read its disks.
-        TaskKind::Backup => (300, 4 * 3600),
-        // Every attempt restores all disks.
-        TaskKind::Drill => (900, 24 * 3600),
-        TaskKind::Check | TaskKind::Prune | TaskKind::Save | TaskKind::Upload => (15, 3600),
-    };
-    Schedule { first: Duration::from_secs(first_s), max: Duration::from_secs(max_s) }
-}
-
-/// The pause after each task's last failure, with the number of the job that has failed.
-#[derive(Debug, Default)]
-pub(crate) struct Pauses(Mutex<Option<BTreeMap<TaskKey, (u64, Backoff)>>>);
-
-impl Pauses {
-    /// Starts a pause for each new failure, and returns the tasks that must wait. A new master tries again at once.
-    fn pausing(&self, cluster: &Cluster, now: Instant) -> BTreeSet<TaskKey> {
-        let mut known = lock(&self.0);
-        let of_instances = cluster.offsite.histories.values().flat_map(|it| &it.failures);
-        let of_remotes = cluster.offsite.remotes.values().flat_map(|it| &it.state.failures);
-        let mut pauses = BTreeMap::new();
-        for failure in of_instances.chain(of_remotes) {
-            let fresh = Backoff::new(retries(failure.task.kind), failure.attempts, now);
-            let pause = match known.as_ref().map(|known| known.get(&failure.task)) {
-                None => (failure.job, fresh.without_pause(now)),
-                // A caller may have read the configuration before that failure.
-                Some(Some(&(job, pause))) if job >= failure.job => (job, pause),
-                Some(_) => (failure.job, fresh),
-            };
-            pauses.insert(failure.task.clone(), pause);
-        }
-        let waiting =
-            pauses.iter().filter(|(_, (_, pause))| !pause.is_over(now)).map(|(key, _)| key.clone()).collect();
-        *known = Some(pauses);
-        waiting
     }
 }
 

@@ -2,6 +2,10 @@
 
 mod inventory;
 mod listing;
+mod pauses;
 pub(crate) mod records;
 
-pub(crate) use self::inventory::{Inventory, inventory};
+pub(crate) use self::{
+    inventory::{Inventory, inventory},
+    pauses::Pauses,
+};

@@ -16,6 +16,7 @@ use crate::leader::{
     problems::Snapshot,
     running_guests::RunningGuests,
     state::LeaderState,
+    volumes,
 };
 
 /// The inputs whose change triggers a pass.
@@ -45,7 +46,7 @@ pub(crate) fn snapshot(term: &LeaderState, cluster: &Cluster) -> Snapshot {
     // A node can fail during the checks.
     away.extend(Inputs::of(&term.handle, cluster).away);
     recorded_losses(cluster, &mut findings);
-    term.volumes.findings(cluster, &busy, &away, &mut findings);
+    volumes::findings(term, cluster, &busy, &away, &mut findings);
     polled_pools(&term.host_facts, cluster, &away, &mut findings);
     let (mut capacity, mut instances) = (capacity(term, cluster, &away), BTreeMap::new());
     for instance in cluster.instances.values() {

@@ -4,6 +4,6 @@ mod inventory;
 mod reports;
 
 pub(crate) use self::{
-    inventory::{Inventory, run},
+    inventory::{findings, run},
     reports::PoolReports,
 };

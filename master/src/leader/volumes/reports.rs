@@ -14,6 +14,7 @@ use uuid::Uuid;
 
 use crate::leader::{
     checks::{Busy, Findings, listed, pool_health},
+    lost_volumes::Defect,
     pools::{self, Detail},
     state::LeaderState,
 };
@@ -38,14 +39,6 @@ struct Answer<'a> {
 }
 
 pub(crate) struct PoolReports<'a>(Vec<Answer<'a>>);
-
-/// A volume that is missing, unusable or too small.
-#[derive(Debug)]
-pub(super) struct Defect {
-    /// The node that has reported it.
-    pub(super) node: String,
-    pub(super) text: String,
-}
 
 /// Lists a pool's volumes by node, without those that the nodes' states cover.
 fn expected<'a>(cluster: &'a Cluster, pool: &'a Pool) -> BTreeMap<&'a NodeName, Vec<Expected<'a>>> {
@@ -138,16 +131,20 @@ impl<'a> PoolReports<'a> {
         PoolReports(join_all(questions).await)
     }
 
-    /// Lists the volumes about which a node has answered, each with its defect.
-    pub(super) fn verdicts(&self) -> impl Iterator<Item = (Uuid, Option<Defect>)> {
+    /// Lists the volumes about which a node has answered, each with its defect, except those on which jobs have worked.
+    pub(crate) fn verdicts(
+        &self,
+        is_busy: impl Fn(&str) -> bool,
+    ) -> impl Iterator<Item = (Uuid, Option<Defect>)> {
         let answers = self.0.iter().filter(|answer| answer.report.problem.is_none());
-        answers.flat_map(|answer| {
+        let all = answers.flat_map(|answer| {
             let verdicts = answer.verdicts().filter(|(_, verdict)| !matches!(verdict, Verdict::Unchecked));
             verdicts.map(|(expected, verdict)| {
                 let text = if let Verdict::Defective(text) = verdict { Some(text) } else { None };
                 (expected.volume.name, text.map(|text| Defect { node: answer.report.node.clone(), text }))
             })
-        })
+        });
+        all.filter(move |(volume, _)| !is_busy(&volume.to_string()))
     }
 
     pub(crate) fn findings(&self, cluster: &Cluster, busy: &Busy, findings: &mut Findings) {

@@ -48,7 +48,7 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let mut findings = check(term, &cluster, &running, &busy, |node| names.contains(node));
     hook_set_findings(&cluster, &sets, &mut findings);
     exports.findings(&term.handle, &cluster, &busy, &mut findings);
-    term.volumes.update(&pools, &cluster, |volume| busy.has_file(volume));
+    term.lost_volumes.update(pools.verdicts(|volume| busy.has_file(volume)), &cluster);
     pools.findings(&cluster, &busy, &mut findings);
     for hooks in &hooks {
         hooks_findings(hooks, &mut findings);
