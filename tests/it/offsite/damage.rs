@@ -85,6 +85,8 @@ fn an_unread_record_stops_the_pruning(cluster: &Cluster) {
         refusal.says(&["cannot read 1 of", file.trim_start_matches("repo/")]);
     }
 
+    cluster.gnt("backup remote backups vault").exits(1).says(&["incomplete"]);
+
     vault.sh(cluster, &format!("cp record {file}")).exits(0);
     cluster.ok("backup remote prune vault");
     assert!(restored(cluster, 1) == first);
@@ -144,6 +146,28 @@ fn a_full_remote_is_named(cluster: &Cluster) {
     drop(disk);
 }
 
+fn a_full_remote_is_pruned(cluster: &Cluster) {
+    let vault = Vault::new();
+    std::fs::create_dir(&vault.location).unwrap();
+    let Some(disk) = SmallDisk::mount(vault.location.as_ref(), 100) else {
+        return crate::tools::not_run("a full remote: this needs root");
+    };
+    cluster.ok("instance add -t file -n node1 -s 24M -o none --no-start web1");
+    let vault = vault.add(cluster, super::vault::KEEP_ONE);
+    scramble(cluster, 0, 24);
+    // The first upload's packs stay half used, and the second's not at all.
+    for _ in 0..3 {
+        cluster.ok("backup export -n node1 --remote vault web1");
+        [0, 8, 16].into_iter().for_each(|from| scramble(cluster, from, 4));
+    }
+    let free_mib = "echo $(($(stat -f -c '%a * %S' repo) >> 20))";
+    vault.sh(cluster, &format!("head -c $(($({free_mib}) - 2))M /dev/zero >repo/other")).exits(0);
+    cluster.gnt("backup remote prune vault");
+    assert!(vault.sh(cluster, free_mib).exits(0).stdout.trim().parse::<u32>().unwrap() >= 10);
+    assert_eq!(stored(cluster, "generation"), "3");
+    drop(disk);
+}
+
 fn with_0_18(test: fn(&Cluster)) {
     with_installed(|cluster| {
         use_restic_0_18(cluster);
@@ -195,6 +219,12 @@ mod long {
     #[test]
     fn restic_0_18_names_refusals() {
         with_0_18(refusals_are_named);
+    }
+
+    #[test]
+    fn a_prune_makes_room_on_a_full_remote() {
+        with_installed(a_full_remote_is_pruned);
+        with_0_18(a_full_remote_is_pruned);
     }
 
     #[test]

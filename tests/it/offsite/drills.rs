@@ -131,3 +131,50 @@ mod long {
         assert_nothing_is_left(&cluster);
     }
 }
+
+#[test]
+fn a_drill_that_a_restored_configuration_interrupts_is_repaired() {
+    let cluster = Cluster::up(2);
+    create(&cluster, 1);
+    cluster.ok("backup export -n node2 --incremental web1");
+    let (held, backup) = (cluster.dir().join("held"), cluster.dir().join("backup").display().to_string());
+    cluster.script(
+        2,
+        "backup-drill.d",
+        "10-wait",
+        &format!("touch {0}; while [ -e {0} ]; do sleep 0.1; done", held.display()),
+    );
+    let job = cluster.submit("backup drill web1");
+    wait_for("the script runs", || held.exists());
+    cluster.ok(&format!("cluster backup {backup}"));
+    cluster.devcluster(&["kill", "master"]).exits(0);
+    cluster.program("masterd", 1, &["--restore", &backup]).exits(0);
+    cluster.devcluster(&["start", "master"]).exits(0);
+    assert!(!settle(&cluster, job));
+    assert_nothing_is_left(&cluster);
+    fs::remove_file(held).unwrap();
+}
+
+#[test]
+fn a_restore_overtakes_a_prune_that_waits_for_another_job() {
+    if !super::vault::has_fuse() {
+        return;
+    }
+    let cluster = Cluster::up(1);
+    create(&cluster, 1);
+    let _vault = super::vault::Vault::new().add(&cluster, "");
+    cluster.ok("backup export -n node1 --remote vault web1");
+    let held = cluster.dir().join("held");
+    cluster.script(
+        1,
+        "backup-drill.d",
+        "10-wait",
+        &format!("touch {0}; while [ -e {0} ]; do sleep 0.1; done", held.display()),
+    );
+    cluster.submit("backup drill --remote vault web1");
+    wait_for("the script runs", || held.exists());
+    let prune = cluster.submit("backup remote prune vault");
+    cluster.ok("backup restore -f --remote vault web1");
+    fs::remove_file(held).unwrap();
+    assert!(settle(&cluster, prune));
+}
