@@ -2,10 +2,13 @@
 
 mod damage;
 mod drills;
+mod evidence;
 mod in_place;
 mod kills;
 mod runbook;
 mod s3;
+mod secrets;
 mod sftp;
+mod takeovers;
 mod uploads;
 pub(crate) mod vault;

@@ -8,7 +8,7 @@ mod interface;
 mod listings;
 mod newer;
 mod old_master;
-mod real_releases;
+pub(crate) mod real_releases;
 mod recorded;
 mod state;
 

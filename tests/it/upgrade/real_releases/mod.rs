@@ -26,7 +26,7 @@ use crate::{
 const BUILD_LIMIT: Duration = Duration::from_secs(1500);
 
 /// Returns the directory of a release's programs, built if necessary.
-fn programs(release: &str) -> PathBuf {
+pub(crate) fn programs(release: &str) -> PathBuf {
     // Tests of the same release must not build it side by side.
     let mut build = Command::new("flock");
     let script = tests_dir().join("releases/build.sh");
