@@ -8,6 +8,7 @@
 mod as_typed;
 mod ask;
 mod background_tasks;
+mod backup_model;
 mod backups;
 mod boot_media;
 mod carried_over;
