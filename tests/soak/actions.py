@@ -228,6 +228,18 @@ async def restore_from_remote(soak, instance, _info):
     if is_ready and await soak.jobs.run(f"backup restore -f {which}"):
         soak.processes.poll()
         instance.rewind(soak.model.backups[uuid].content)
+    await soak.jobs.run(f"backup remote {instance.random.choice(['check', 'prune'])} vault")
+
+
+@ACTIONS.entry(1)
+async def restore_elsewhere(soak, instance, info):
+    """Restores onto other nodes, and leaves the choice of the backup to the master. It must take the newest."""
+    primary = other_node(instance.random, info["pnode"])
+    nodes = primary + (f":{other_node(instance.random, primary)}" if info["snodes"] else "")
+    uuid = await back_up(soak, instance, instance.random.choice(BACKUP_NODES), "--incremental", keep=3)
+    if uuid and await stop(soak, instance) and await soak.jobs.run(f"backup restore -f -n {nodes} {instance.name}"):
+        soak.processes.poll()
+        instance.rewind(soak.model.backups[uuid].content)
 
 
 @ACTIONS.entry(2, COPIES)
