@@ -201,8 +201,14 @@ impl<'a> Survey<'a> {
         let period_ms = if is_behind { SAVE_PERIOD_MS } else { DAY_MS };
         let due_ms = remote.saved_ms.map_or(self.after(remote.added_ms, 0), |ms| self.after(ms, period_ms));
         let name = remote.name.clone();
-        let mut tasks =
-            vec![task(TaskKind::Save, remote.saved_ms, due_ms, RemoteSave { name: name.clone() }.into())];
+        let mut save =
+            task(TaskKind::Save, remote.saved_ms, due_ms, RemoteSave { name: name.clone() }.into());
+        if remote.state.damage.is_some() && remote.saved_ms.is_some() {
+            save.fault.get_or_insert_with(|| {
+                format!("remote {name} is damaged, and may have lost the configuration")
+            });
+        }
+        let mut tasks = vec![save];
         if !remote.is_append_only {
             let due_ms = self.after(remote.pruned_ms.unwrap_or(remote.added_ms), DAY_MS);
             tasks.push(task(

@@ -144,6 +144,7 @@ fn lost_uploads_are_reported(cluster: &Cluster) {
         .exits(1)
         .says(&["generation 1 of web1, the configuration"]);
     cluster.gnt("cluster verify").exits(1).says(&["ECLUSTERREMOTE"]);
+    assert!(tasks(cluster).contains("save-config:failed"), "{}", tasks(cluster));
     cluster.ok("backup remote check --accept-loss vault");
     assert!(!tasks(cluster).contains("upload"), "{}", tasks(cluster));
     cluster.ok("backup upload --remote vault web1");
