@@ -140,7 +140,7 @@ impl Catalog {
             if self.backups.iter().all(|it| it.label.id != label.id) {
                 return Err(format!(
                     "{}: the disks of generation {} of {} are gone: upload it again, or run gnt-backup remote prune \
-                     --forget {}",
+                     --forget={}",
                     REMOTE_DAMAGED, label.generation, label.name, label.id
                 ));
             }

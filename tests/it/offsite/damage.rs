@@ -52,7 +52,7 @@ fn damage_is_named(cluster: &Cluster) {
     overwrite(&format!("{}/*-2-*.qcow2", cluster.exports()[0].path));
     cluster.gnt("backup upload --remote vault web1").exits(1).says(&["does not match its checksum"]);
     assert_eq!(stored(cluster, "generation"), "1 9");
-    cluster.ok("cluster verify").does_not_say("ORPHAN");
+    cluster.gnt("cluster verify").exits(1).says(&["ENODEEXPORT", "ECLUSTERREMOTE"]).does_not_say("ORPHAN");
 }
 
 /// Keeps a copy of generation 1's record, truncates its file, and prints that file's path.
@@ -104,15 +104,22 @@ fn a_pruned_generation_is_uploaded_again(cluster: &Cluster) {
     cluster.ok("backup export -n node1 --remote vault web1");
     scramble(cluster, 0, 1);
     cluster.ok("backup export -n node1 --remote vault web1");
+    let ids = stored(cluster, "id");
     let data = "restic snapshots --json --tag kind=data,generation=1 | jq -r '.[].id'";
     vault.sh(cluster, &format!("restic forget --prune $({data})")).exits(0);
     assert_eq!(stored(cluster, "generation"), "2");
-    cluster.gnt("backup remote check vault").exits(1).says(&["generation 1 of web1 are gone"]);
+    let forget = format!("--forget={}", ids.split(' ').next().unwrap());
+    cluster.gnt("backup remote check vault").exits(1).says(&["generation 1 of web1 are gone", &forget]);
 
     cluster.ok("backup upload --remote vault --generation 1 web1");
-    cluster.ok("backup remote prune vault");
     cluster.ok("backup remote check vault");
+    cluster.ok("backup remote prune vault");
     assert!(restored(cluster, 1) == first);
+
+    vault.sh(cluster, &format!("restic forget --prune $({data})")).exits(0);
+    cluster.gnt("backup remote check vault").exits(1);
+    cluster.ok(&format!("backup remote prune -f {forget} vault"));
+    cluster.ok("backup remote check vault");
 }
 
 fn refusals_are_named(cluster: &Cluster) {
