@@ -14,7 +14,7 @@ pub(crate) const GANETI_DEFAULT: &[&str] = &["node", "export"];
 /// The fields that are added to either if a generation is listed.
 pub(crate) const OF_GENERATIONS: [&str; 4] = ["generation", "type", "stored", "schedule"];
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str = "size ctime shutdown path uuid generation type stored schedule consistency prefix owner owner_uuid missing project";
+pub(crate) const OWN: &str = "size ctime shutdown path uuid generation type stored schedule consistency prefix owner owner_uuid missing project state";
 
 /// All fields of an export.
 pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
@@ -24,7 +24,8 @@ pub(crate) const FIELDS: &[Field<ExportInfo>] = &[
         .about(Kind::Host, "Name of the exported instance"),
     field("size", "Size", |export: &ExportInfo| Value::Size(export.size_mib))
         .about(Kind::Size, "Total size of its disks"),
-    field("state", "State", |export: &ExportInfo| Value::text(&export.state)),
+    field("state", "State", |export: &ExportInfo| Value::text(&export.state))
+        .about(Kind::Text, "What is known against it: sound, partly-blank, blank, damaged or missing"),
     field("ctime", "CTime", |export: &ExportInfo| Value::Time(export.created_ms))
         .about(Kind::Time, "Time of the export"),
     field("shutdown", "Shutdown", |export: &ExportInfo| Value::Bool(export.did_shutdown))
