@@ -10,6 +10,7 @@ mod ending;
 mod follow_up;
 mod guards;
 mod kill;
+mod large_site;
 mod laws;
 mod lost_commits;
 mod lost_replicas;
