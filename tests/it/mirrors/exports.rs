@@ -57,6 +57,8 @@ mod long {
         assert_eq!(names, ["copy1", "copy2", "web1"]);
         cluster.ok("instance remove -f copy1");
         cluster.ok("instance remove -f copy2");
+        cluster.gnt("cluster verify").exits(1).says(&["ENODEEXPORT", "failed a checksum"]);
+        cluster.ok("backup remove -f web1");
         cluster.ok("cluster verify");
     }
 }
