@@ -1,4 +1,4 @@
-//! What is known against a backup, and how that affects its retention.
+//! The known faults of a backup, and their effect on its retention.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{retention::Retention, time_zone::TimeZone};
 
-/// What is known against a backup, from the least.
+/// The state of a backup, in order of severity.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {

@@ -19,7 +19,7 @@ pub enum RemoteTask {
     /// Tests the key and the credentials.
     Open {
         creates: bool,
-        /// What the repository must have, to be the same as before.
+        /// The uploads that the repository must have, to count as the same one.
         #[serde(default)]
         uploads: Vec<Upload>,
     },

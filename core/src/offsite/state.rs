@@ -40,7 +40,7 @@ pub struct Remote {
     pub state: RemoteState,
 }
 
-/// What jobs have found out about a remote.
+/// The state of a remote, as jobs have found it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RemoteState {

@@ -87,7 +87,7 @@ pub struct Plan {
     /// Whether the job lasts until its follow-ups have ended, and takes its result from them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_follow_ups: bool,
-    /// What a workflow cannot do. It ends with this error even if all its follow-ups succeed.
+    /// The work that a workflow leaves undone. It ends with this error even if all its follow-ups succeed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shortfall: Option<String>,
     /// What the job's log says as it begins.

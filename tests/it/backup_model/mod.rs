@@ -43,7 +43,7 @@ enum Command {
     TakeOver,
 }
 
-/// What the status of an instance's backups says.
+/// The reported status of an instance's backups.
 #[derive(Debug, Default)]
 struct Status {
     has_failed_drill: bool,

@@ -373,7 +373,7 @@ impl<'a> Scenario<'a> {
             );
         }
         self.old_site = Some(std::mem::replace(&mut self.site, site));
-        // What the old site uploads between the restore and the take-over is not part of the new one's lineage.
+        // The old site's uploads between the restore and the take-over are not part of the new one's lineage.
         if self.random.permille(500) {
             self.as_old_site(|it| {
                 it.back_up_and_upload();

@@ -43,7 +43,7 @@ pub struct SiteRestore {
     pub found: Option<Box<SiteSurvey>>,
 }
 
-/// What the nodes and the remote have of a site.
+/// An inventory of a site, from its nodes and its remote.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteSurvey {
     /// The instances of which the nodes have neither a guest nor a volume.

@@ -45,7 +45,7 @@ pub struct ImportSource {
     /// The export at that path or remote, which the master reads at submission.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found: Option<Box<Export>>,
-    /// What the catalogue of the remote has said about it.
+    /// Its details from the remote's catalogue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listed: Option<Box<Listed>>,
     /// The rest of that export, if Ganeti wrote it.

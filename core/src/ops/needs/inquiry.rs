@@ -40,7 +40,7 @@ pub enum Inquiry<'a> {
     GanetiMaster(&'a mut Option<NodeName>),
     /// The differences between the configuration and the nodes.
     Comparison(&'a mut ClusterReconcile),
-    /// What the nodes and a remote have of all instances.
+    /// An inventory of all instances, from the nodes and a remote.
     Site(&'a mut SiteRestore),
 }
 

@@ -1,6 +1,6 @@
 //! The scheduler of backups, uploads, restore drills and the upkeep of remotes.
 //!
-//! What is due, and what has failed, follows from the configuration ([`muster_core::backup_health::tasks`]). So a new master neither
+//! Due times and failures follow from the configuration ([`muster_core::backup_health::tasks`]). So a new master neither
 //! skips nor repeats a task, and forgets no failure. Only the pauses between attempts are kept in memory.
 
 mod decide;
