@@ -15,13 +15,19 @@ const VALUE_CHARS_MAX: usize = 200;
 pub fn parameters(op: &Op) -> String {
     let Ok(Value::Object(mut fields)) = serde_json::to_value(op) else { return String::new() };
     as_typed(op, &mut fields);
+    if let Some(Value::Object(mut source)) = fields.remove("clone_of") {
+        fields.extend(source.remove("instance").map(|name| ("clone_of".to_owned(), name)));
+        fields.extend(source.remove("omitted").map(omissions).unwrap_or_default());
+        // It follows from the template that was named.
+        source.remove("keeps_storage");
+        fields.extend(source);
+    }
     // The master adds these for the locks; nobody asked for them.
     fields.retain(|name, _| !name.starts_with("expected_"));
     if let Some(Value::Object(source)) = fields.get_mut("source") {
         source.retain(|name, _| !name.starts_with("expected_"));
-        if let Some(Value::Object(omitted)) = source.remove("omitted") {
-            fields.extend(omitted.into_iter().map(|(name, value)| (format!("omit_{name}"), value)));
-        }
+        let omitted = source.remove("omitted").map(omissions).unwrap_or_default();
+        fields.extend(omitted);
     }
     // What a change does not name stays as it is; elsewhere `no` is the same as nothing.
     let is_change = op.row().title.starts_with("change of");
@@ -39,6 +45,12 @@ pub fn parameters(op: &Op) -> String {
         }
     }
     told.join(", ")
+}
+
+/// Names the parts that an import or a clone does not take from its source.
+fn omissions(omitted: Value) -> Vec<(String, Value)> {
+    let Value::Object(parts) = omitted else { return Vec::new() };
+    parts.into_iter().map(|(name, value)| (format!("omit_{name}"), value)).collect()
 }
 
 /// Replaces parameters and devices by their form on the command line.
@@ -202,6 +214,11 @@ mod tests {
         assert_eq!(parameters(&node.into()), "drained no");
         let start = InstanceStart::new(instance.clone());
         assert_eq!(parameters(&start.into()), "", "the title says it all");
+        let clone = parameters(&muster_core::ops::examples::clones().remove(0).1.into());
+        assert!(
+            clone.contains("clone of ") && !clone.contains("yes no") && !clone.contains("no no"),
+            "{clone}"
+        );
         let off = InstanceShutdown { instance, timeout_s: Some(0), fenced: false, force: false };
         assert_eq!(parameters(&off.into()), "timeout 0 ms");
         let allowed = NodeAccessChange {
