@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`cluster_handle`] | shared access to the configuration, the nodes and the driver |
 //! | `events`, [`host_facts`], [`enrol`] | event hooks, stored host facts, enrolment of new nodes |
-//! | `reconcile` | the parts that reconcilers share: fresh node states, busy instances, back-off, submission |
+//! | `reconcile`, `patience` | the parts that reconcilers share: fresh node states, busy instances, back-off, submission; time limits |
 //! | `hookset`, `images`, `mirrors` | distribution of the hook set and of images, and repair of mirrors |
 //! | `watcher`, `backups`, `lost_volumes` | automatic restarts of guests; the records of backups, and of missing volumes |
 //! | `comparison`, `stray_guests` | the comparison of the configuration with the nodes, and guests on the wrong node |
@@ -48,6 +48,7 @@ pub(crate) mod mirrors;
 pub(crate) mod monitor;
 pub mod notifications;
 pub(crate) mod offsite;
+mod patience;
 pub(crate) mod pools;
 pub(crate) mod problems;
 pub(crate) mod reconcile;

@@ -5,6 +5,7 @@ use muster_proto::v1;
 use uuid::Uuid;
 
 use super::cluster_handle::ClusterHandle;
+use super::patience::Patience;
 
 /// Returns a node other than `except` on which an instance has a guest in one of these states.
 ///
@@ -15,6 +16,7 @@ pub(crate) async fn find(
     (instance, generation): (Uuid, u64),
     except: &NodeName,
     states: &[v1::RunState],
+    patience: Patience,
 ) -> Option<NodeName> {
     let (cluster, uuid) = (handle.view.cluster()?, instance.to_string());
     let guest_on = |node: &NodeName| {
@@ -27,9 +29,9 @@ pub(crate) async fn find(
     };
     let suspects =
         Vec::from_iter(cluster.nodes.keys().filter(|it| *it != except && guest_on(it).is_some()).cloned());
-    let mut answers = handle.nodes.refresh_live(&suspects).await.into_iter();
+    let mut answers = patience.fresh_states(handle, &suspects).await.into_iter();
     answers
-        .find(|(node, answer)| guest_on(node).is_some_and(|found| answer.is_ok() || found >= generation))
+        .find(|(node, answer)| guest_on(node).is_some_and(|found| answer.is_some() || found >= generation))
         .map(|it| it.0)
 }
 
@@ -44,8 +46,13 @@ pub(crate) async fn check_start(
     call: &NodeCall,
 ) -> Result<(), String> {
     let NodeCall::GuestStart { guest, .. } = call else { return Ok(()) };
-    let other =
-        find(handle, (guest.uuid, guest.generation), node, &[v1::RunState::Running, v1::RunState::Paused])
-            .await;
+    let other = find(
+        handle,
+        (guest.uuid, guest.generation),
+        node,
+        &[v1::RunState::Running, v1::RunState::Paused],
+        Patience::NORMAL,
+    )
+    .await;
     other.map_or(Ok(()), |other| Err(refusal(&other)))
 }

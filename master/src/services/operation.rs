@@ -114,7 +114,7 @@ async fn admit(term: &LeaderState, request: &mut driver::Request) -> Result<Find
     if let Some(cluster) = term.handle.view.cluster() {
         cluster_for(Some(&cluster), request.new_cluster.as_deref()).map_err(unmet)?;
     }
-    admission::admit(term, &mut request.op).await
+    admission::admit(term, &mut request.op, admission::Patience::NORMAL).await
 }
 
 /// Identifies a request as the client sent it. A retry may give another reason or priority.

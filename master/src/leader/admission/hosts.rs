@@ -8,6 +8,7 @@ use muster_core::{
 use muster_proto::{convert::host::node_facts, transport::unmet, v1};
 use tonic::Status;
 
+use super::Patience;
 use crate::{
     leader::{cluster_handle::ClusterHandle, state::LeaderState},
     nodes::CallError,
@@ -17,16 +18,16 @@ fn is_online(cluster: &Cluster, name: &NodeName) -> bool {
     cluster.nodes.get(name).is_some_and(|node| !node.offline)
 }
 
-/// Asks a node for its state, since its last report may be older than a repair.
 async fn fresh_state(
     handle: &ClusterHandle,
     cluster: &Cluster,
     node: &NodeName,
+    patience: Patience,
 ) -> Option<Arc<v1::NodeState>> {
     if !is_online(cluster, node) {
         return None;
     }
-    handle.nodes.refresh_live(std::slice::from_ref(node)).await.remove(node)?.ok()
+    patience.fresh_state(handle, node).await
 }
 
 /// Refuses an operation because of a node that it needs.
@@ -40,12 +41,14 @@ pub(super) async fn check_reachable(
     handle: &ClusterHandle,
     cluster: &Cluster,
     plans: &[&Plan],
+    patience: Patience,
 ) -> Result<(), Status> {
     let mut needed = BTreeSet::from_iter(plans.iter().flat_map(|plan| plan.needs()));
     needed.retain(|name| is_online(cluster, name) && handle.nodes.not_reached(name).is_some());
     for name in needed {
         let Ok(client) = handle.nodes.node(name) else { continue };
-        match client.hello(false).await {
+        let Some(answer) = patience.wait(name, client.hello(false)).await else { continue };
+        match answer {
             Ok(_) => {}
             Err(CallError::NotReached(why)) => {
                 return Err(unavailable(
@@ -73,11 +76,12 @@ pub(super) async fn check_shared_dir(
     handle: &ClusterHandle,
     cluster: &Cluster,
     plans: &[&Plan],
+    patience: Patience,
 ) -> Result<(), Status> {
     let template = DiskTemplate::SharedFile.as_str();
     let nodes = BTreeSet::from_iter(plans.iter().flat_map(|plan| plan.shared_dir_arrivals(cluster)));
     for node in nodes {
-        let Some(state) = fresh_state(handle, cluster, node).await else { continue };
+        let Some(state) = fresh_state(handle, cluster, node, patience).await else { continue };
         if !state.disk_templates.iter().any(|kept| kept == template) {
             return Err(unavailable(
                 node,
@@ -96,13 +100,15 @@ pub(super) async fn check_programs(
     term: &LeaderState,
     cluster: &Cluster,
     plans: &[&Plan],
+    patience: Patience,
 ) -> Result<(), Status> {
     let needs = BTreeSet::from_iter(plans.iter().flat_map(|plan| plan.host_needs(cluster)));
     for (node, need) in needs {
         if term.host_facts.get(node).and_then(|kept| need.lacking(cluster, &kept.facts)).is_none() {
             continue;
         }
-        let host = fresh_state(&term.handle, cluster, node).await.and_then(|state| state.host.clone());
+        let host =
+            fresh_state(&term.handle, cluster, node, patience).await.and_then(|state| state.host.clone());
         if let Some(lacking) = host.and_then(|host| need.lacking(cluster, &node_facts(host))) {
             return Err(unavailable(node, format!("{node} cannot run instances: it lacks {lacking}")));
         }

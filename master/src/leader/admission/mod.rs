@@ -23,3 +23,4 @@ pub(crate) use self::{
     run::{admit, admit_queued},
     subject::repair,
 };
+pub(crate) use super::patience::Patience;

@@ -30,7 +30,7 @@ pub(super) async fn unfit_nodes(
         |node: &&Node| term.host_facts.host(&node.name).is_none_or(|host| host.disk_mib.is_none());
     let unmeasured: Vec<NodeName> = usable().filter(is_unmeasured).map(|node| node.name.clone()).collect();
     if !unmeasured.is_empty() {
-        handle.nodes.refresh_live(&unmeasured).await;
+        subject.patience.fresh_states(handle, &unmeasured).await;
     }
     let nodes: Vec<&NodeName> = usable().filter(|node| !node.drained).map(|node| &node.name).collect();
     let mut unfit_nodes = os::unfit_nodes(handle, subject, &nodes).await?;

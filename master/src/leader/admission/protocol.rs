@@ -12,6 +12,7 @@ use muster_core::{
 use muster_proto::convert::protocol2::{unsupported_call, unsupported_image};
 use tonic::Status;
 
+use super::Patience;
 use crate::{
     leader::cluster_handle::ClusterHandle,
     nodes::{NodeInfo, images},
@@ -37,7 +38,12 @@ fn unsupported(call: &Call) -> Vec<(&NodeName, String)> {
 }
 
 /// Checks the steps of the plans. The node client checks each call again when it is made.
-pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, plans: &[&Plan]) -> Result<(), Status> {
+pub(super) async fn check(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    plans: &[&Plan],
+    patience: Patience,
+) -> Result<(), Status> {
     let is_outdated = |node: &NodeName| outdated(handle, node).is_some();
     if !cluster.nodes.values().any(|node| !node.offline && !node.hooks_only && is_outdated(&node.name)) {
         return Ok(());
@@ -70,7 +76,7 @@ pub(super) async fn check(handle: &ClusterHandle, cluster: &Cluster, plans: &[&P
             continue;
         }
         // Its daemon may have been replaced a moment ago.
-        handle.nodes.refresh_live(std::slice::from_ref(node)).await;
+        patience.fresh_state(handle, node).await;
         if let Some(info) = outdated(handle, node) {
             return Err(super::hosts::unavailable(node, info.needs_upgrade(node, &what)));
         }
@@ -100,6 +106,7 @@ pub(super) async fn check_parameters(
     handle: &ClusterHandle,
     cluster: &Cluster,
     plans: &[&Plan],
+    patience: Patience,
 ) -> Result<(), Status> {
     let older = |node: &NodeName| {
         let (state, _) = handle.nodes.state(node)?;
@@ -117,7 +124,7 @@ pub(super) async fn check_parameters(
         for node in nodes {
             let Some(what) = older(&node).and_then(|_| new_demand(cluster, edit, &node)) else { continue };
             // Its daemon may have been replaced a moment ago.
-            handle.nodes.refresh_live(std::slice::from_ref(&node)).await;
+            patience.fresh_state(handle, &node).await;
             if let Some(release) = older(&node) {
                 let why =
                     format!("{node} runs Muster {release}, which does not support {what}: upgrade it first");

@@ -1,6 +1,6 @@
-//! The order of the checks, and their time limits for jobs that are in the queue already.
+//! The order of the checks.
 
-use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{panic::AssertUnwindSafe, sync::Arc};
 
 use futures::{FutureExt, future::try_join_all};
 use muster_core::{
@@ -8,21 +8,16 @@ use muster_core::{
     ops::{Findings, Op, Refusal},
 };
 use muster_proto::transport::{refusal_of, refusal_status};
-use tokio::time::timeout;
 use tonic::Status;
 
-use super::{hosts, inquiry, os, placement, protocol, storage, stray_guest, subject::Subject};
+use super::{Patience, hosts, inquiry, os, placement, protocol, storage, stray_guest, subject::Subject};
 use crate::leader::state::LeaderState;
 
 /// The children of a job that are checked at once. Each may call every node.
 const CHILDREN_AT_ONCE: usize = 20;
-/// After this time a queued job goes ahead, and its own calls find out what is wrong with the node.
-const QUEUED_LIMIT: Duration = Duration::from_secs(60);
-/// The same for a restart or recovery. Nodes that are known to be dead are not asked at all.
-const URGENT_LIMIT: Duration = Duration::from_secs(1);
 
 /// Completes an operation with what it must know from the nodes, and refuses it if one lacks something.
-pub(crate) async fn admit(term: &LeaderState, op: &mut Op) -> Result<Findings, Status> {
+pub(crate) async fn admit(term: &LeaderState, op: &mut Op, patience: Patience) -> Result<Findings, Status> {
     let handle = &term.handle;
     let Some(cluster) = handle.view.cluster() else { return Ok(Findings::default()) };
     if op.properties().confines {
@@ -34,27 +29,28 @@ pub(crate) async fn admit(term: &LeaderState, op: &mut Op) -> Result<Findings, S
     }
     inquiry::complete(term, &cluster, op).await?;
     let (cluster, known) = (handle.cluster()?, term.hosts());
-    let subject = Subject::new(term, &cluster, &known, op);
+    let subject = Subject::new(term, &cluster, &known, op, patience);
     // Each child is admitted again in its turn. A parent that does not wait for their results is refused
     // here, so that it does not begin what cannot be completed.
     let children =
         subject.plan().into_iter().filter(|plan| !plan.awaits_follow_ups).flat_map(|plan| &plan.follow_ups);
-    let children = Vec::from_iter(children.map(|child| Subject::new(term, &cluster, &known, &child.op)));
+    let children =
+        Vec::from_iter(children.map(|child| Subject::new(term, &cluster, &known, &child.op, patience)));
     // Placement avoids the nodes that would fail these checks.
     let named = Some(&subject).filter(|it| !it.is_open());
     let plans = Vec::from_iter(named.into_iter().chain(&children).filter_map(Subject::plan));
-    hosts::check_reachable(handle, &cluster, &plans).await?;
+    hosts::check_reachable(handle, &cluster, &plans, patience).await?;
     stray_guest::check(handle, &subject).await?;
-    hosts::check_shared_dir(handle, &cluster, &plans).await?;
-    protocol::check(handle, &cluster, &plans).await?;
-    protocol::check_parameters(handle, &cluster, &plans).await?;
+    hosts::check_shared_dir(handle, &cluster, &plans, patience).await?;
+    protocol::check(handle, &cluster, &plans, patience).await?;
+    protocol::check_parameters(handle, &cluster, &plans, patience).await?;
     let mut findings = gather(term, &subject).await?;
     for some in children.chunks(CHILDREN_AT_ONCE) {
         let found =
             try_join_all(Vec::from_iter(some.iter().map(|child| gather_for_child(term, child)))).await?;
         findings.adopted_mib.extend(found.into_iter().flat_map(|it| it.adopted_mib));
     }
-    hosts::check_programs(term, &cluster, &plans).await?;
+    hosts::check_programs(term, &cluster, &plans, patience).await?;
     if subject.op.placement().is_some() || !children.is_empty() || subject.preview.is_err() {
         // The job must decide by reports that are no older than these.
         handle.answer(Input::Hosts(term.hosts())).await;
@@ -84,46 +80,28 @@ async fn gather_for_child(term: &LeaderState, child: &Subject<'_>) -> Result<Fin
 
 /// Performs [`muster_core::engine::Effect::Admit`].
 pub(crate) async fn admit_queued(term: Arc<LeaderState>, job: u64, mut op: Op, is_urgent: bool) {
-    let found = conclude(job, is_urgent, admit(&term, &mut op)).await;
+    let patience = if is_urgent { Patience::URGENT } else { Patience::NORMAL };
+    let found = conclude(admit(&term, &mut op, patience)).await;
     let answer = found.map(|findings| Box::new(Admitted { op, findings }));
     term.handle.answer(Input::Admitted(job, answer)).await;
 }
 
 /// Returns an answer whatever becomes of the checks, because the job and its siblings wait for one.
-async fn conclude(
-    job: u64,
-    is_urgent: bool,
-    checks: impl Future<Output = Result<Findings, Status>>,
-) -> Result<Findings, Refusal> {
-    let limit = if is_urgent { URGENT_LIMIT } else { QUEUED_LIMIT };
-    match timeout(limit, AssertUnwindSafe(checks).catch_unwind()).await {
-        Ok(Ok(found)) => found.map_err(|status| refusal_of(&status)),
+async fn conclude(checks: impl Future<Output = Result<Findings, Status>>) -> Result<Findings, Refusal> {
+    match AssertUnwindSafe(checks).catch_unwind().await {
+        Ok(found) => found.map_err(|status| refusal_of(&status)),
         // Ending the daemon would not help: the next master would check the same job.
-        Ok(Err(_)) => {
-            Err(Refusal::other("its checks panicked, which is a bug; see the master's log".to_owned()))
-        }
-        Err(_) => {
-            tracing::warn!(job, ?limit, "a node has not answered in time: the job starts without its answer");
-            Ok(Findings::default())
-        }
+        Err(_) => Err(Refusal::other("its checks panicked, which is a bug; see the master's log".to_owned())),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::future::pending;
-
     use super::*;
 
     #[tokio::test]
-    async fn a_recovery_does_not_wait_for_a_silent_node() {
-        let answer = timeout(QUEUED_LIMIT / 2, conclude(1, true, pending())).await;
-        assert_eq!(answer, Ok(Ok(Findings::default())));
-    }
-
-    #[tokio::test]
     async fn a_panic_refuses_the_job_instead_of_leaving_it_waiting() {
-        let refusal = conclude(1, false, async { panic!("a bug") }).await.unwrap_err();
+        let refusal = conclude(async { panic!("a bug") }).await.unwrap_err();
         assert!(refusal.message.contains("panicked"), "{refusal:?}");
     }
 }

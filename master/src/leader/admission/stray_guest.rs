@@ -22,6 +22,7 @@ pub(super) async fn check(handle: &ClusterHandle, subject: &Subject<'_>) -> Resu
         (instance.uuid, instance.generation),
         &instance.primary,
         &[RunState::Running],
+        subject.patience,
     );
     let Some(node) = found.await else { return Ok(()) };
     // A job may be moving it there, or have left it there for the next start or repair to stop.

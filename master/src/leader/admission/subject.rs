@@ -8,6 +8,7 @@ use muster_core::{
 use muster_host::wall_clock_ms;
 use uuid::Uuid;
 
+use super::Patience;
 use crate::leader::{cluster_handle::ClusterHandle, state::LeaderState};
 
 /// An operation, and what it would do now.
@@ -16,10 +17,17 @@ pub(super) struct Subject<'a> {
     pub(super) op: &'a Op,
     /// A refusal is left to the job, which may run on another configuration.
     pub(super) preview: Result<Preview, Refusal>,
+    pub(super) patience: Patience,
 }
 
 impl<'a> Subject<'a> {
-    pub(super) fn new(term: &LeaderState, cluster: &'a Cluster, hosts: &Hosts, op: &'a Op) -> Self {
+    pub(super) fn new(
+        term: &LeaderState,
+        cluster: &'a Cluster,
+        hosts: &Hosts,
+        op: &'a Op,
+        patience: Patience,
+    ) -> Self {
         let context = &SubmitContext {
             seed: Uuid::new_v4(),
             now_ms: wall_clock_ms(),
@@ -28,7 +36,7 @@ impl<'a> Subject<'a> {
         };
         let (local, undone) = (term.handle.nodes.local(), term.handle.view.queue_rules().undone);
         let given = CheckInput { cluster, context, local: local.name(), undone: &undone, hosts: Some(hosts) };
-        Subject { cluster, op, preview: Preview::of(op, given) }
+        Subject { cluster, op, preview: Preview::of(op, given), patience }
     }
 
     pub(super) fn plan(&self) -> Option<&Plan> {
