@@ -112,8 +112,15 @@ fn prepare(question: ExplainRequest<'_>, drawing: u8) -> Result<Prepared, Refusa
     };
     let (user, reason, dry_run) = (question.user, question.reason, question.dry_run);
     let project = question.op.project(cluster).map(|it| it.name.as_str());
-    let job =
-        JobFacts { id: 1 + u64::from(drawing), user, reason, dry_run, caller: question.caller, project };
+    let job = JobFacts {
+        id: 1 + u64::from(drawing),
+        user,
+        reason,
+        dry_run,
+        caller: question.caller,
+        project,
+        is_repair: false,
+    };
     resolved(question.op, given)?.prepare(given, &job)
 }
 
@@ -171,6 +178,7 @@ mod tests {
                 dry_run: false,
                 caller: None,
                 project: op.project(&cluster).map(|it| it.name.as_str()),
+                is_repair: false,
             };
             let right = op.prepare(given, &job).unwrap();
             assert_eq!(explained.prepared.nodes, right.nodes, "{op:?}");

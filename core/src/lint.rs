@@ -21,6 +21,7 @@ pub use first_line::Interpreter;
 pub use ganeti::{GanetiPresence, ganeti_findings};
 pub use line_ends::{carriage_return_line, is_shell_script, library_finding};
 pub use set::{SetFiles, SetFindings, set_findings};
+pub use variables::other_version_reads;
 
 /// A longer file is a program with data in it: it is examined only if it is a script, and not for its variables.
 pub const CONTENT_BYTES_MAX: usize = 1024 * 1024;
@@ -66,10 +67,12 @@ pub enum Rule {
     TooManyScripts,
     /// It uses a Python module, a file or a command of Ganeti.
     NeedsGaneti,
+    /// It reads the mode of a creation, and may not expect clones and OVF packages.
+    AddMode,
 }
 
 impl Rule {
-    pub const ALL: [Rule; 17] = [
+    pub const ALL: [Rule; 18] = [
         Rule::BadName,
         Rule::NotExecutable,
         Rule::NoExecMount,
@@ -87,6 +90,7 @@ impl Rule {
         Rule::Unreadable,
         Rule::TooManyScripts,
         Rule::NeedsGaneti,
+        Rule::AddMode,
     ];
 
     /// Its stable name.
@@ -109,6 +113,7 @@ impl Rule {
             Rule::Unreadable => "unreadable",
             Rule::TooManyScripts => "too-many-scripts",
             Rule::NeedsGaneti => "needs-ganeti",
+            Rule::AddMode => "add-mode",
         }
     }
 
@@ -131,6 +136,7 @@ impl Rule {
             | Rule::Writable
             | Rule::Owner
             | Rule::NeedsGaneti
+            | Rule::AddMode
             | Rule::TimeLimit => false,
         }
     }

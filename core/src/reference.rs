@@ -3,6 +3,7 @@
 //!
 //! `docs/hooks/reference.md`, `gnt-hooks init` and `gnt-hooks lint` are based on this data.
 
+mod effects;
 mod parameters;
 mod points;
 mod templates;
@@ -25,6 +26,7 @@ use crate::{
     params::Overrides,
 };
 
+pub use effects::{OperationEffects, operation_effects};
 pub use points::{PointHooks, PointKind, PointVariable, after_in_global, points};
 pub use titles::directory_title;
 
@@ -106,7 +108,7 @@ pub struct Reference {
 }
 
 /// Variables of every operation, of the daemon's making included: when they are there and what they are.
-const COMMON: [(&str, Presence, &str); 27] = [
+const COMMON: [(&str, Presence, &str); 30] = [
     (
         "CALLER_ADDRESS",
         Presence::Always,
@@ -130,9 +132,15 @@ const COMMON: [(&str, Presence, &str); 27] = [
         "the caller's name, unique only within its kind; USER/TOKEN for a token",
     ),
     ("CALLER_ROLE", Presence::Always, "the caller's role for this request: reader, operator or admin"),
+    ("CHANGES_NOTHING", Presence::Always, "True if the operation only reads or checks, else False"),
     ("CLUSTER", Presence::Always, "the cluster's name"),
     ("DATA_DIR", Presence::Always, "directory with cluster data in plain files, such as ssconf_node_list"),
     ("DRY_RUN", Presence::Sometimes, "True in a dry run, in which the operation is not carried out"),
+    (
+        "EFFECTS",
+        Presence::Always,
+        "the kinds of the job's effects, separated by spaces; empty before it has a plan",
+    ),
     (
         "HOOKS_DELAY_S",
         Presence::Sometimes,
@@ -160,7 +168,7 @@ const COMMON: [(&str, Presence, &str); 27] = [
     (
         "OPERATION_PATH",
         Presence::Always,
-        "a JSON file with the request, the user, and the object before and after",
+        "a JSON file with the request, the user, the effects, and the object before and after",
     ),
     ("OP_CODE", Presence::Always, "the operation's name in Ganeti's source code"),
     ("OP_ID", Presence::Always, "the operation"),
@@ -170,6 +178,7 @@ const COMMON: [(&str, Presence, &str); 27] = [
         "the instance, node, cluster, group or network that the operation acts on",
     ),
     ("PROJECT", Presence::Always, "the project of the instance; empty if the job concerns none"),
+    ("REPAIR", Presence::Always, "True if the master has submitted the job to mend a failure, else False"),
 ];
 
 /// What the operations' own variables are.
@@ -181,9 +190,9 @@ const MEANINGS: [(&str, &str); 37] = [
     ("EXPORT_NODE", "the node that receives the export"),
     ("FORCE", "True if --force was given"),
     ("IGNORE_CONSISTENCY", "True if --ignore-consistency was given"),
-    ("INSTANCE_ADD_MODE", "create, import or clone"),
+    ("INSTANCE_ADD_MODE", "create, import (from a backup or an OVF package) or clone"),
     ("INSTANCE_DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
-    ("INSTANCE_IP", "the instance's IP address, if it has one"),
+    ("INSTANCE_IP", "the instance's IP address after the operation, if it has one"),
     ("INSTANCE_NAME", "the instance"),
     ("INSTANCE_OS", "its OS definition, or none"),
     ("INSTANCE_PRIMARY", "its primary node before the operation"),
@@ -204,10 +213,10 @@ const MEANINGS: [(&str, &str); 37] = [
     ("OLD_PRIMARY", "the primary node before the operation"),
     ("OLD_SECONDARY", "the node that had the component"),
     ("SNAPSHOT_NAME", "the snapshot that is taken, rolled back to or removed"),
-    ("SRC_IMAGE", "for an import: the disk image file in the export"),
+    ("SRC_IMAGE", "for an import: the disk image file in the export; empty for an OVF package"),
     ("SRC_INSTANCE", "for a clone: the instance that is copied"),
-    ("SRC_NODE", "for an import: the node that has the export"),
-    ("SRC_PATH", "for an import: the export's directory"),
+    ("SRC_NODE", "for an import: the node that has the export or the uploaded disks"),
+    ("SRC_PATH", "for an import: the export's directory or repository; empty for an OVF package"),
     ("SRC_SNAPSHOT", "for a clone of a snapshot: its name"),
     ("SWAP_SIZE", "size of the second disk in MiB; 0 if there is none"),
     ("VCPUS", "number of vCPUs, after any change"),
@@ -322,10 +331,7 @@ pub fn prepared_examples(version: HooksVersion, dry_run: bool) -> Vec<(&'static 
             let given =
                 CheckInput { cluster, context: &context, local: &cluster.master, undone: &[], hosts: None };
             let project = (row.object == ObjectKind::Instance).then_some("default");
-            op.prepare(
-                given,
-                &JobFacts { id: 17, user: "root", reason: "", dry_run, caller: Some(&caller), project },
-            )
+            op.prepare(given, &JobFacts { dry_run, caller: Some(&caller), project, ..JobFacts::example(17) })
         };
         all.push((row.op_id, prepare(&cluster).expect("an operation's own examples pass its check")));
         if row.object == ObjectKind::Instance {
@@ -338,12 +344,17 @@ pub fn prepared_examples(version: HooksVersion, dry_run: bool) -> Vec<(&'static 
 impl Reference {
     /// An interface version, from the operations table and its examples.
     pub fn new(version: HooksVersion) -> Self {
+        Reference::of(version).clone()
+    }
+
+    /// Returns the same without a copy.
+    pub fn of(version: HooksVersion) -> &'static Self {
         // Deriving it plans every example, and a daemon needs it for each hook set that it checks.
         static V1: LazyLock<Reference> = LazyLock::new(|| Reference::derive(HooksVersion::V1));
         static V2: LazyLock<Reference> = LazyLock::new(|| Reference::derive(HooksVersion::V2));
         match version {
-            HooksVersion::V1 => V1.clone(),
-            HooksVersion::V2 => V2.clone(),
+            HooksVersion::V1 => &V1,
+            HooksVersion::V2 => &V2,
         }
     }
 
@@ -521,9 +532,15 @@ mod tests {
                     "SRC_PATH",
                     "SRC_SNAPSHOT",
                 ],
-                HooksVersion::V2 => {
-                    &["SRC_IMAGE", "SRC_IMAGES", "SRC_INSTANCE", "SRC_NODE", "SRC_PATH", "SRC_SNAPSHOT"]
-                }
+                HooksVersion::V2 => &[
+                    "INSTANCE_IP",
+                    "SRC_IMAGE",
+                    "SRC_IMAGES",
+                    "SRC_INSTANCE",
+                    "SRC_NODE",
+                    "SRC_PATH",
+                    "SRC_SNAPSHOT",
+                ],
             };
             assert_eq!(plain.collect::<Vec<_>>(), right);
         }

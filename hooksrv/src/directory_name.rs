@@ -31,6 +31,11 @@ impl DirectoryName {
         Ok(DirectoryName(phase.directory(prefix)))
     }
 
+    /// Returns the directory with the same prefix in another phase.
+    pub(crate) fn in_phase(&self, phase: HookPhase) -> Option<Self> {
+        HookPhase::of_directory(&self.0).map(|(prefix, _)| DirectoryName(phase.directory(prefix)))
+    }
+
     pub(crate) fn as_str(&self) -> &str {
         &self.0
     }

@@ -12,7 +12,7 @@ use crate::directory_name::DirectoryName;
 /// What a script gets before KILL is part of the budget.
 const GRACE: Duration = muster_host::GRACE;
 
-/// The global directory of a run; its scripts are reported under the directory's name.
+/// The global directory of a run, or that of an effect; its scripts are reported under the directory's name.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct GlobalRequest {
     pub directory: DirectoryName,
@@ -28,7 +28,9 @@ pub struct GlobalRequest {
 #[serde(default)]
 pub struct Extras {
     pub global: Option<GlobalRequest>,
-    /// Only that one runs.
+    /// The directories of the job's effects, which run between the global one and the operation's own.
+    pub effects: Vec<GlobalRequest>,
+    /// The operation's own directory does not run.
     pub only_global: bool,
     /// Contents of files by the variable, without prefix, that names them.
     pub files: BTreeMap<String, String>,

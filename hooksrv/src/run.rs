@@ -11,7 +11,6 @@ use std::time::Duration;
 use muster_core::hooks::{
     Class, Env, HookPhase, HookPolicy, HookResult, LimitBounds, OnError, ScriptOutcome, Skipped,
 };
-use muster_core::ops::GLOBAL_PREFIX;
 use muster_host::{FileError, HookStoreError, PreparedProcess, error_chain};
 use muster_node::CallId;
 use serde::{Deserialize, Serialize};
@@ -189,20 +188,24 @@ fn plan_directories(
         }
         Err(error) => drop(plan.failure.get_or_insert(error_chain(&error))),
     };
-    let Extras { global, only_global, .. } = &request.extras;
-    let is_first = global.as_ref().filter(|global| global.phase == HookPhase::Pre);
-    if let Some(global) = is_first {
-        add(&global.directory, Some(global));
+    let Extras { global, effects, only_global, .. } = &request.extras;
+    let is_before = global.as_ref().is_some_and(|global| global.phase == HookPhase::Pre);
+    if is_before {
+        global.iter().chain(effects).for_each(|it| add(&it.directory, Some(it)));
     }
     if !only_global {
         add(&request.directory, None);
     }
-    if let (Some(global), None) = (global, is_first) {
-        add(&global.directory, Some(global));
+    if !is_before {
+        effects.iter().chain(global).for_each(|it| add(&it.directory, Some(it)));
     }
     if global.is_some() {
-        let post = DirectoryName::new(GLOBAL_PREFIX, HookPhase::Post).expect("the prefix is a good one");
-        plan.global_post_absent = scan(&post).is_ok_and(|decision| decision == Decision::default());
+        let is_absent = |it: &GlobalRequest| {
+            it.directory
+                .in_phase(HookPhase::Post)
+                .is_some_and(|post| scan(&post).is_ok_and(|found| found == Decision::default()))
+        };
+        plan.global_post_absent = global.iter().chain(effects).all(is_absent);
     }
 }
 

@@ -37,6 +37,8 @@ const RESULT_OUTPUT_BYTES_MAX: usize = 3 * 1024 * 1024;
 
 /// Files that a run may have.
 const FILES_MAX: usize = 8;
+/// The most directories of effects in one run. It leaves room for the kinds of a later master.
+const EFFECTS_MAX: usize = 64;
 
 /// Shortens output where a directory has so many talkative scripts that the result would be no message any more. The
 /// caller has had each script's result before; the whole is on the node.
@@ -151,18 +153,26 @@ impl TryFrom<v1::RunHooksRequest> for HookRequest {
 
 /// Reads what runs and is there beside the operation's own directory.
 fn parse_extras(request: &mut v1::RunHooksRequest) -> Result<Extras, Status> {
-    let global = match request.global.take() {
-        None => None,
-        Some(global) => {
-            let phase = convert::hooks::phase(global.phase).map_err(invalid)?;
-            Some(GlobalRequest {
-                directory: DirectoryName::new(GLOBAL_PREFIX, phase).map_err(invalid)?,
-                phase,
-                env: parse_env(&global.env)?,
-                policy: global.policy.unwrap_or_default().try_into().map_err(invalid)?,
-            })
+    let (mut global, mut effects) = (None, Vec::new());
+    if let Some(run) = request.global.take() {
+        if run.effects.len() > EFFECTS_MAX {
+            return Err(invalid(format!("too many effects: at most {EFFECTS_MAX} are allowed")));
         }
-    };
+        let (phase, env) = (convert::hooks::phase(run.phase).map_err(invalid)?, parse_env(&run.env)?);
+        let directory = |prefix: &str, env: Env, policy: Option<v1::HookPolicy>| {
+            let directory = DirectoryName::new(prefix, phase).map_err(invalid)?;
+            Ok::<_, Status>(GlobalRequest {
+                directory,
+                phase,
+                env,
+                policy: policy.unwrap_or_default().try_into().map_err(invalid)?,
+            })
+        };
+        for v1::EffectRun { prefix, policy } in run.effects {
+            effects.push(directory(&prefix, env.clone().set("HOOKS_PATH", &prefix), policy)?);
+        }
+        global = Some(directory(GLOBAL_PREFIX, env, run.policy)?);
+    }
     if request.files.len() > FILES_MAX {
         return Err(invalid(format!("too many files: at most {FILES_MAX} are allowed")));
     }
@@ -174,7 +184,7 @@ fn parse_extras(request: &mut v1::RunHooksRequest) -> Result<Extras, Status> {
             String::from_utf8(file.content).map_err(not_text)?,
         );
     }
-    Ok(Extras { only_global: global.is_some() && request.prefix.is_empty(), global, files })
+    Ok(Extras { only_global: global.is_some() && request.prefix.is_empty(), global, effects, files })
 }
 
 /// A variable's name without its prefix. In version 2 some end with a parameter's or a node's name.
@@ -268,10 +278,12 @@ impl HookService for HookGrpc {
         request: Request<v1::ListHooksRequest>,
     ) -> Result<Response<v1::ListHooksResponse>, Status> {
         let peer = Peer::of(&request)?.clone();
-        let context = MasterContext::parse(request.into_inner().context)?;
-        drop(self.agent.admit(&peer, context, Access::Read).await?);
+        let v1::ListHooksRequest { context, hooks_version } = request.into_inner();
+        drop(self.agent.admit(&peer, MasterContext::parse(context)?, Access::Read).await?);
+        let version =
+            hooks_version.and_then(|number| muster_core::hooks::HooksVersion::parse(&number.to_string()));
         let (runner, sets) = (Arc::clone(self.supervisors.runner()), Arc::clone(&self.sets));
-        let found = tokio::task::spawn_blocking(move || list::list(&runner, &sets)).await;
+        let found = tokio::task::spawn_blocking(move || list::list(&runner, &sets, version)).await;
         let listed = found.map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(v1::ListHooksResponse { data_dir: Some(self.data_dir()), ..listed }))
     }

@@ -8,10 +8,10 @@ use std::{
 };
 
 use muster_core::{
-    hooks::{SET_BYTES_MAX, SET_ENTRIES_MAX, SkipReason, skipped_by_name},
+    hooks::{HooksVersion, SET_BYTES_MAX, SET_ENTRIES_MAX, SkipReason, skipped_by_name},
     lint::{
         CONTENT_BYTES_MAX, Finding, GanetiPresence, carriage_return_line, ganeti_findings, is_script,
-        library_finding,
+        library_finding, other_version_reads,
     },
 };
 
@@ -89,6 +89,28 @@ pub struct CarriageReturn {
     /// The first line that has one.
     pub line: u32,
     pub from_cluster: bool,
+}
+
+/// Finds the guards of a listing that read variables which only the other interface version sets, each with those variables.
+pub fn guards_of_other_version(
+    hooks_dir: &Path,
+    set: Option<&Path>,
+    listed: &[ListedDirectory],
+    version: HooksVersion,
+) -> Vec<(String, Vec<String>)> {
+    let mut found = Vec::new();
+    for directory in listed.iter().filter(|directory| directory.name.ends_with("-pre.d")) {
+        for script in &directory.scripts {
+            let path = format!("{}/{}", directory.name, script.name);
+            let root = set.filter(|_| script.from_cluster).unwrap_or(hooks_dir);
+            let Ok(Some(content)) = read_script(&root.join(&path)) else { continue };
+            let variables = other_version_reads(version, &directory.name, &content);
+            if !variables.is_empty() {
+                found.push((path, variables));
+            }
+        }
+    }
+    found
 }
 
 /// Finds carriage returns in the scripts of a listing, and below `lib/`.

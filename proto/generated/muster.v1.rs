@@ -1756,7 +1756,7 @@ pub struct HookResult {
     /// Set when the node could not run the directory.
     #[prost(string, optional, tag = "3")]
     pub failure: ::core::option::Option<::prost::alloc::string::String>,
-    /// The node was asked for a global directory and has seen that it has no global-post.d.
+    /// The node was asked for a global directory and has neither global-post.d nor a post directory of the listed effects.
     #[prost(bool, tag = "4")]
     pub global_post_absent: bool,
 }
@@ -3016,6 +3016,17 @@ pub struct GlobalRun {
     pub env: ::prost::alloc::vec::Vec<EnvVariable>,
     #[prost(message, optional, tag = "3")]
     pub policy: ::core::option::Option<HookPolicy>,
+    /// The directories of the job's effects. They run after global-pre.d, or before global-post.d. Since protocol 5.
+    #[prost(message, repeated, tag = "4")]
+    pub effects: ::prost::alloc::vec::Vec<EffectRun>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EffectRun {
+    /// For example effect-destroy-data.
+    #[prost(string, tag = "1")]
+    pub prefix: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub policy: ::core::option::Option<HookPolicy>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HookFile {
@@ -3065,6 +3076,9 @@ pub struct FactsWanted {}
 pub struct ListHooksRequest {
     #[prost(message, optional, tag = "1")]
     pub context: ::core::option::Option<CallContext>,
+    /// If set, the node reads its guards, and reports those that use variables which this interface version lacks.
+    #[prost(uint32, optional, tag = "2")]
+    pub hooks_version: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListHooksResponse {
@@ -3086,6 +3100,18 @@ pub struct ListHooksResponse {
     /// At most 100; empty from nodes of older versions.
     #[prost(message, repeated, tag = "7")]
     pub carriage_returns: ::prost::alloc::vec::Vec<CarriageReturn>,
+    /// At most 100; empty unless the request has hooks_version.
+    #[prost(message, repeated, tag = "8")]
+    pub other_version_reads: ::prost::alloc::vec::Vec<OtherVersionReads>,
+}
+/// A guard that reads variables which only the other interface version sets.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OtherVersionReads {
+    /// DIRECTORY/NAME.
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub variables: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A carriage return in a shell script, or in the #! line of another script.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11336,6 +11362,9 @@ pub struct InstanceAdd {
     /// not, unless it is a dry run.
     #[prost(message, repeated, tag = "55")]
     pub uploads: ::prost::alloc::vec::Vec<DiskUpload>,
+    /// For the dry run before an upload: hooks see an import, as they will in the real job. Only for admins.
+    #[prost(bool, tag = "56")]
+    pub awaits_uploads: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloneSource {
@@ -11453,6 +11482,9 @@ pub struct InstanceStart {
     /// Set by the master for an automatic restart, which is refused if the instance was shut down or has moved since.
     #[prost(uint64, optional, tag = "5")]
     pub restart_generation: ::core::option::Option<u64>,
+    /// Turns violations of the instance policy by the parameters of this start into warnings.
+    #[prost(bool, tag = "6")]
+    pub ignore_ipolicy: bool,
 }
 /// OP_INSTANCE_SHUTDOWN.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17345,6 +17377,9 @@ pub struct ExplainResponse {
     /// The interface version that it is explained in.
     #[prost(uint32, tag = "7")]
     pub hooks_version: u32,
+    /// What the job would do, as imperative phrases.
+    #[prost(string, repeated, tag = "8")]
+    pub effects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExplainedPhase {
@@ -22788,6 +22823,9 @@ pub struct Job {
     /// Empty for a job that concerns no instance.
     #[prost(string, tag = "40")]
     pub project: ::prost::alloc::string::String,
+    /// What its plan does, as imperative phrases. Empty in lists, before it has a plan, and in jobs from before 0.4.0.
+    #[prost(string, repeated, tag = "41")]
+    pub effects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Deferral {

@@ -324,8 +324,9 @@ fn change_facts(cluster: &Cluster, node: u32) {
 fn scripts_of_events_and_of_syncs_see_what_is_documented() {
     let cluster = Cluster::bare(2);
     let document = documented();
-    let directories: BTreeSet<String> =
-        point_directories(HooksVersion::V1).filter(|directory| !directory.starts_with("global-")).collect();
+    let directories: BTreeSet<String> = point_directories(HooksVersion::V1)
+        .filter(|directory| !directory.starts_with("global-") && !directory.starts_with("effect-"))
+        .collect();
     for directory in &directories {
         cluster.script(1, directory, DUMP, &dump_body(&cluster.dumps()));
     }

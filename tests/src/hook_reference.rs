@@ -45,7 +45,7 @@ const AFTER_HEAD: &str = "\n## After every operation\n\n\
 const POINTS_HEAD: &str = "\n## Other hook points\n\n\
     These are the same in both versions, except that only version 2 has the master address hooks. Each section lists all\n\
     variables of its directory. Any other variable is unset, so a script with `set -u` exits when it reads one.\n\
-    The same lists are used by `gnt-hooks lint`.\n";
+    The same lists are used by `gnt-hooks lint`. The [directories of effects](effect-reference.md) have the variables of the global ones.\n";
 /// Precedes the names of the variables that a point has in common with every operation.
 const POINT_COMMON: &str = "As in [every operation](#every-operation-in-both-versions): ";
 
@@ -85,7 +85,9 @@ pub fn hook_reference() -> String {
     }
     text += POINTS_HEAD;
     for point in muster_core::reference::points(HooksVersion::V2) {
-        text += &point_section(&point);
+        if point.kind != PointKind::Effect {
+            text += &point_section(&point);
+        }
     }
     for version in HooksVersion::ALL {
         text += &format!("\n{}\n", version_heading(version));
@@ -170,6 +172,7 @@ fn point_section(point: &PointHooks) -> String {
             }
             (
                 PointKind::Global
+                | PointKind::Effect
                 | PointKind::Event
                 | PointKind::Sync
                 | PointKind::Place

@@ -198,6 +198,9 @@ pub(crate) enum PowerVerb {
         hv: HvFlag,
         #[command(flatten)]
         be: BeFlag,
+        /// Turn violations of the instance policy by -B into warnings
+        #[arg(long)]
+        ignore_ipolicy: bool,
         #[command(flatten)]
         operation: OperationFlags,
     },

@@ -30,7 +30,7 @@ const NAMES_SHOWN_MAX: usize = 20;
 /// The operation to apply to each selected instance.
 #[derive(Debug, Clone)]
 pub(super) enum Action {
-    Start { force: bool, hv: ParamChange<HvParams>, be: ParamChange<BeParams> },
+    Start { force: bool, hv: ParamChange<HvParams>, be: ParamChange<BeParams>, ignore_ipolicy: bool },
     Shutdown { timeout_s: Option<u32>, fenced: bool, force: bool },
     Reboot { kind: RebootKind, shutdown_timeout_s: Option<u32> },
     Failover(NodeFailover),
@@ -39,8 +39,8 @@ pub(super) enum Action {
 impl Action {
     pub(super) fn on(&self, instance: InstanceName) -> Op {
         match self.clone() {
-            Action::Start { force, hv, be } => {
-                InstanceStart { instance, force, hv, be, restart_generation: None }.into()
+            Action::Start { force, hv, be, ignore_ipolicy } => {
+                InstanceStart { instance, force, hv, be, ignore_ipolicy, restart_generation: None }.into()
             }
             Action::Shutdown { timeout_s, fenced, force } => {
                 InstanceShutdown { instance, timeout_s, fenced, force }.into()

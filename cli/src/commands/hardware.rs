@@ -99,6 +99,7 @@ pub(super) fn new_instance(new: NewInstance, os: Option<OsName>) -> Result<Insta
         source: None,
         clone_of: None,
         uploads: Vec::new(),
+        awaits_uploads: false,
     })
 }
 

@@ -48,7 +48,7 @@ pub(super) fn directories(reference: &Reference) -> Vec<(String, String)> {
     for point in &reference.points {
         let when = format!("Executables here run {}.", point.when);
         let mut text = readme(&point.directory, &when, &point.variables);
-        if point.kind == PointKind::Global {
+        if matches!(point.kind, PointKind::Global | PointKind::Effect) {
             text += OF_THE_OPERATION;
         }
         all.push((point.directory.clone(), text));

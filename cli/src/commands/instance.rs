@@ -162,9 +162,11 @@ fn on_each(given: &SelectionFlags, action: Action, flags: OperationFlags) -> Res
 
 fn power(verb: PowerVerb) -> Result<OperationBatch, Failure> {
     match verb {
-        PowerVerb::Start { selection, force, hv, be, operation } => {
-            on_each(&selection, Action::Start { force, hv: merged(&hv.hv)?, be: merged(&be.be)? }, operation)
-        }
+        PowerVerb::Start { selection, force, hv, be, ignore_ipolicy, operation } => on_each(
+            &selection,
+            Action::Start { force, hv: merged(&hv.hv)?, be: merged(&be.be)?, ignore_ipolicy },
+            operation,
+        ),
         PowerVerb::Shutdown { selection, timeout, fenced, force, operation } => {
             on_each(&selection, Action::Shutdown { timeout_s: timeout, fenced, force }, operation)
         }

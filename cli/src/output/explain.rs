@@ -24,8 +24,9 @@ pub(crate) fn explain_text(explained: &ExplainResponse) -> String {
             explained.hooks_version
         ),
     };
+    text += &effect_lines("Its effects:", &explained.effects);
     if explained.prefix.is_none() && explained.phases.is_empty() {
-        text += "There are no global hooks either, so nothing would run.\n";
+        text += "There are no global or effect hooks either, so nothing would run.\n";
         return text;
     }
     for phase in &explained.phases {
@@ -37,6 +38,12 @@ pub(crate) fn explain_text(explained: &ExplainResponse) -> String {
         text += PLACEHOLDERS;
     }
     text
+}
+
+/// Lists a job's effects below a heading; nothing if it has none.
+pub(crate) fn effect_lines(heading: &str, effects: &[String]) -> String {
+    let lines = String::from_iter(effects.iter().map(|line| format!("  {}\n", visible_line(line))));
+    if lines.is_empty() { lines } else { format!("{heading}\n{lines}") }
 }
 
 fn phase_text(explained: &ExplainedPhase, path: &str) -> String {
@@ -122,6 +129,7 @@ pub(crate) fn explain_json(explained: &ExplainResponse) -> Json {
         "prefix": explained.prefix,
         "hooks_version": explained.hooks_version,
         "phases": phases.collect::<Vec<_>>(),
+        "effects": explained.effects,
         "placeholders": explained.placeholders,
     })
 }
@@ -196,6 +204,7 @@ mod tests {
         let post = ExplainedPhase { phase: HookPhase::Post.into(), directory, nodes: Vec::new() };
         ExplainResponse {
             hooks_version: 1,
+            effects: Vec::new(),
             op_id: "OP_ADD_NODE".to_owned(),
             target: "node4".to_owned(),
             prefix: Some("node-add".to_owned()),
@@ -235,7 +244,7 @@ Values in <angle brackets> are generated at submission, or known only after the 
         let none = ExplainResponse { phases: Vec::new(), ..bare };
         assert_eq!(
             explain_text(&none),
-            format!("{title}There are no global hooks either, so nothing would run.\n")
+            format!("{title}There are no global or effect hooks either, so nothing would run.\n")
         );
     }
 

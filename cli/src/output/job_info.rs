@@ -22,6 +22,7 @@ pub(crate) fn render(job: &Job, verbose: bool) -> String {
     let title = visible_line(&job.title);
     let mut text = format!("Job {}: {title}{parameters}{dry_run}\n{}", job.id, state(job));
     text += &facts(job, verbose);
+    text += &indented(&super::explain::effect_lines("effects", &job.effects), 2);
     text += &undos(job);
     for (phase, reports) in [("pre", &job.pre), ("post", &job.post)] {
         if verbose || reports.iter().any(has_something_to_tell) {

@@ -171,6 +171,7 @@ pub(crate) fn job_json(job: &Job) -> Json {
     let timings = job.timings.unwrap_or_default();
     let rest = json!({
         "parameters": job.parameters,
+        "effects": job.effects,
         "pre": job.pre.iter().map(report_json).collect::<Vec<_>>(),
         "post": job.post.iter().map(report_json).collect::<Vec<_>>(),
         "pre_nodes": job.pre_nodes,

@@ -76,7 +76,7 @@ impl Engine {
         queue.retain(|id| self.is_waiting(*id));
         if let Some(&job) = queue.front() {
             let submission = &self.jobs[&job].submission;
-            let (op, is_urgent) = (Box::new(submission.op.clone()), submission.is_repair());
+            let (op, is_urgent) = (Box::new(submission.op.clone()), submission.is_short_repair());
             self.output.effects.push(Effect::Admit { job, op, is_urgent });
             self.admissions.insert(key, queue);
         }

@@ -132,7 +132,8 @@ impl Engine {
     ) -> Result<T, Refusal> {
         let mut pending_addresses = self.claimed_addresses(id);
         pending_addresses.requested = self.locks.rival_addresses(id);
-        let context = &SubmitContext { pending_addresses, ..self.jobs[&id].submission.context.clone() };
+        let Submission { context, reason, .. } = &self.jobs[&id].submission;
+        let context = &SubmitContext { pending_addresses, reason: reason.clone(), ..context.clone() };
         let cluster = cluster_for(self.cluster.as_ref(), context.new_cluster.as_deref())?;
         let confined = self.confine(id, cluster)?;
         let cluster = confined.as_ref().unwrap_or(cluster);

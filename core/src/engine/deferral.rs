@@ -224,8 +224,8 @@ impl Engine {
 /// Returns the shortest interval and the earliest deadline of the directories whose scripts deferred.
 fn limits_of(prepared: &Prepared, deferrals: &[Objection]) -> Option<DeferLimits> {
     let limits = deferrals.iter().filter_map(|deferral| deferral.script.as_ref()).map(|script| {
-        let own = prepared.hook_prefix.as_deref().filter(|_| !script.name.contains('/'));
-        prepared.policy.defer_limits(&HookPhase::Pre.directory(own.unwrap_or(GLOBAL_PREFIX)))
+        let own = HookPhase::Pre.directory(prepared.hook_prefix.as_deref().unwrap_or(GLOBAL_PREFIX));
+        prepared.policy.defer_limits(script.directory().unwrap_or(&own))
     });
     limits.reduce(|a, b| DeferLimits {
         interval_ms: a.interval_ms.min(b.interval_ms),

@@ -1,7 +1,9 @@
 //! The last phase of a job: its locks are released and its end hooks run.
 //!
 //! An operation that was denied or failed runs `PREFIX-failed.d` on the nodes of its pre phase; every job runs
-//! `global-post.d` on the master. The environment of these scripts is built once and recorded with the phase, so a
+//! `global-post.d` on the master, after the post directories of its effects if it has committed.
+//!
+//! The environment of these scripts is built once and recorded with the phase, so a
 //! restarted master makes the same calls with the same IDs, and the nodes return their first response.
 //!
 //! Clients that wait for the job are notified after the end hooks, as with post hooks. They are notified before them if the
@@ -23,7 +25,7 @@ use crate::{
     },
     model::Cluster,
     names::NodeName,
-    ops::{GLOBAL_PREFIX, JobFacts, Prepared, job_env},
+    ops::{EffectKind, JobFacts, Prepared, job_env},
 };
 
 /// Jobs that may be at their end at once, those aside that are over already for whoever waits for them: while there are so
@@ -76,6 +78,12 @@ impl Job {
         prepared.env_in(if self.committed { HookPhase::Post } else { HookPhase::Pre })
     }
 
+    /// Iterates over the kinds of effect that it has had: those of its plan, once that is committed.
+    pub(super) fn done_effects(&self) -> impl Iterator<Item = EffectKind> {
+        let prepared = self.prepared().filter(|_| self.committed && !self.submission.dry_run);
+        prepared.into_iter().flat_map(|prepared| prepared.effects.kinds.iter().copied())
+    }
+
     /// The nodes on which the operation made calls.
     pub fn nodes_worked_on(&self) -> BTreeSet<NodeName> {
         let prepared = self.prepared();
@@ -94,6 +102,7 @@ impl Job {
             dry_run: submission.dry_run,
             caller: submission.context.caller.as_deref(),
             project: submission.context.project.as_ref().map(|it| it.name.as_str()),
+            is_repair: submission.is_repair(),
         }
     }
 }
@@ -202,7 +211,7 @@ impl Engine {
             policy: policy.of(&phase.directory(&prefix)),
             prefix,
             probe: job.pre.is_unreached(node),
-            global: is_global.then(|| GlobalRun::new(HookPhase::Post, policy)),
+            global: is_global.then(|| GlobalRun::new(HookPhase::Post, policy, job.done_effects())),
             files: prepared.iter().flat_map(|prepared| prepared.files()).chain(files.clone()).collect(),
         })
     }
@@ -257,5 +266,5 @@ impl Engine {
 }
 
 fn end_rules(policy: &HookPolicy, prefix: &str) -> Rules {
-    Rules::new(policy, &HookPhase::Failed.directory(prefix), &HookPhase::Post.directory(GLOBAL_PREFIX))
+    Rules::new(policy, &HookPhase::Failed.directory(prefix))
 }

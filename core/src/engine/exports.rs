@@ -2,13 +2,27 @@
 
 use uuid::Uuid;
 
-use super::{Engine, Now, Outcome, Stage};
+use super::{Engine, ErrorKind, Now, Outcome, Stage, Submission};
 use crate::{
     backup_health::evidence::{self, FailedJob},
     edit::Edit,
-    model::backup::ExportChange,
+    model::{Cluster, backup::ExportChange},
     offsite::OffsiteChange,
 };
+
+/// Returns the generation whose pending upload a job carries out for the user who has asked for it. That of a schedule is the
+/// cluster's own wish, which one denial does not end.
+fn requested_upload(cluster: &Cluster, submission: &Submission) -> Option<Uuid> {
+    let export = submission.op.pending_upload(cluster)?;
+    let generation = export.generation.as_ref()?;
+    let is_theirs = match &generation.upload_requester {
+        Some(requester) => {
+            submission.context.caller.as_ref().is_some_and(|it| it.subject() == requester.caller.subject())
+        }
+        None => generation.schedule.is_none(),
+    };
+    is_theirs.then_some(export.uuid)
+}
 
 impl Engine {
     /// Commits without a job. No job overwrites these changes, because none rewrites the record of an existing export.
@@ -58,6 +72,13 @@ impl Engine {
             Outcome::Canceled => "the job was canceled".to_owned(),
             Outcome::Error(error) => error.line(),
         };
+        let is_rejected = match outcome {
+            Outcome::Error(error) => error.kind == ErrorKind::Denied,
+            Outcome::Success | Outcome::Canceled => true,
+        };
+        if let Some(export) = requested_upload(cluster, &job.submission).filter(|_| is_rejected) {
+            return self.apply(vec![Edit::ExportChange { export, change: ExportChange::UploadWithdrawn }]);
+        }
         let failed = FailedJob {
             id,
             op: &job.submission.op,

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     hooks::{
-        Class, Env, ExitCodes, HookPhase, NodeAnswer, NodeReport, Rules, Verdict, fold_post, fold_pre,
-        limit_output,
+        Class, Env, ExitCodes, Guards, HookPhase, NodeAnswer, NodeReport, Rules, Verdict, fold_post,
+        fold_pre, limit_output,
     },
     names::NodeName,
     ops::{GLOBAL_PREFIX, GlobalGuard, Op, Prepared},
@@ -49,7 +49,7 @@ impl Job {
             prefix,
             probe: !is_pre && self.pre.is_unreached(node),
             global: (is_pre && self.asks_global(node, attempt))
-                .then(|| GlobalRun::new(phase, &prepared.policy)),
+                .then(|| GlobalRun::new(phase, &prepared.policy, prepared.effects.kinds.iter().copied())),
             files: input.files.clone(),
         }
     }
@@ -196,13 +196,20 @@ impl Engine {
     /// Combines the reports of a job's pre phase.
     pub(super) fn pre_verdict(&self, id: u64, prepared: &Prepared, reports: &[NodeReport]) -> Verdict {
         // The guard of a failover is on the node that is to be the master.
-        let op = &self.jobs[&id].submission.op;
+        let submission = &self.jobs[&id].submission;
+        let op = &submission.op;
         let master = if let Op::MasterFailover(failover) = op { &failover.new_master } else { &self.local };
         let rules = rules(prepared, HookPhase::Pre, &self.local);
         let rules = match op.properties().global_guard {
-            GlobalGuard::Applies => {
-                rules.with_guard(&prepared.policy, &HookPhase::Pre.directory(GLOBAL_PREFIX), &self.local)
-            }
+            GlobalGuard::Applies => rules.with_guards(Guards {
+                node: self.local.clone(),
+                directories: prepared
+                    .effects
+                    .master_prefixes()
+                    .map(|it| HookPhase::Pre.directory(it))
+                    .collect(),
+                is_exempt: submission.is_repair() || prepared.effects.changes_nothing,
+            }),
             GlobalGuard::IfReachable | GlobalGuard::Skipped => rules.with_outside(&self.local),
         };
         fold_pre(&rules, master, reports)
@@ -251,6 +258,9 @@ impl Engine {
         } else if !verdict.deferrals.is_empty() {
             denied("a dry run does not wait, and the job would be deferred by hooks", verdict.deferrals)
         } else if job.submission.dry_run {
+            for line in job.work().0.effects.lines.clone() {
+                job.log(now.wall_ms, Level::Info, LogEntry::Text(format!("would {line}")));
+            }
             self.tell_follow_ups(id, now);
             // A workflow's verdict is that of its children.
             if !self.jobs[&id].work().0.plan.awaits_follow_ups {
@@ -321,17 +331,14 @@ fn post_outcome(job: &Job, rules: &Rules, local: &NodeName, reports: &[NodeRepor
     Outcome::Error(JobError::of_hooks(ErrorKind::Failed, "site-specific checks failed", objections))
 }
 
-/// What results mean in a phase of an operation. Where the master's node is not in the set it is asked for its global scripts
-/// alone: where it is silent the operation goes on, with a warning, since R5 speaks of nodes that are in the set, and since
-/// nothing could be repaired or changed otherwise while that node's daemon is down.
+/// Returns the meaning of results in a phase. If the master's node is not in the operation's set, it runs only the directories
+/// of hook rule R11, and R5 does not apply to it.
 fn rules(prepared: &Prepared, phase: HookPhase, local: &NodeName) -> Rules {
     let global = phase.directory(GLOBAL_PREFIX);
     let is_outside = phase == HookPhase::Pre && !prepared.nodes.pre.contains(local);
     match &prepared.hook_prefix {
-        Some(own) if is_outside => {
-            Rules::new(&prepared.policy, &phase.directory(own), &global).with_outside(local)
-        }
-        Some(own) => Rules::new(&prepared.policy, &phase.directory(own), &global),
+        Some(own) if is_outside => Rules::new(&prepared.policy, &phase.directory(own)).with_outside(local),
+        Some(own) => Rules::new(&prepared.policy, &phase.directory(own)),
         None => Rules::global_alone(&prepared.policy, &global),
     }
 }

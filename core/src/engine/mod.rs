@@ -34,12 +34,14 @@ mod brief;
 mod call_id;
 mod cleanups;
 mod deferral;
+mod direct_change;
 mod elected;
 mod emptying;
 mod ending;
 mod exports;
 mod filtering;
 mod follow_up;
+mod global_run;
 mod guards;
 mod hooks_phase;
 mod job;
@@ -74,9 +76,11 @@ pub use backlog::{BACKLOG_BYTES_MAX, BACKLOG_RUNS_MAX, Backlog, BacklogPart, Mis
 pub use brief::JobBrief;
 pub use call_id::{CallId, CallStep, END_STEP};
 pub use deferral::Deferral;
+pub use direct_change::DirectChange;
 pub use elected::elected;
 pub use ending::ENDING_MAX;
 pub use follow_up::FollowUps;
+pub use global_run::GlobalRun;
 pub use job::{
     FailedUndo, Job, JobPhase, LOG_LINES_MAX, Level, LogEntry, LogLine, Stage, Status, Submission, Timings,
 };
@@ -99,7 +103,7 @@ use crate::{
     locks::LockTable,
     model::{CleanupId, Cluster, Unconfirmed, backup::ExportChange},
     names::NodeName,
-    ops::{GLOBAL_PREFIX, Op, Refusal},
+    ops::{Op, Refusal},
     placement::{Hosts, Ledger},
     recovery::{GuardReport, Permit},
 };
@@ -244,28 +248,11 @@ pub struct HooksCall {
     pub policy: HookPolicy,
     /// The node was silent earlier in this job: it is waited for only if a short probe answers.
     pub probe: bool,
-    /// The global directory, run before the operation's own in pre and after it else. Without an own one (an empty
+    /// The global directory and those of the effects, run before the operation's own in pre and after it else. Without an own one (an empty
     /// prefix) it is all that runs.
     pub global: Option<GlobalRun>,
     /// Files that the node makes for the run: variable and content.
     pub files: BTreeMap<String, String>,
-}
-
-/// A run of the global directory beside another one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GlobalRun {
-    /// `global-pre.d` or `global-post.d`.
-    pub phase: HookPhase,
-    /// Variables that differ from those of the other directory.
-    pub env: Env,
-    pub policy: HookPolicy,
-}
-
-impl GlobalRun {
-    fn new(phase: HookPhase, policy: &HookPolicy) -> Self {
-        let env = Env::new().set("HOOKS_PATH", GLOBAL_PREFIX).set("HOOKS_PHASE", policy.version.phase(phase));
-        GlobalRun { phase, env, policy: policy.of(&phase.directory(GLOBAL_PREFIX)) }
-    }
 }
 
 /// The records that an input changed.

@@ -2,6 +2,7 @@
 //!
 //! `docs/hooks/operation-file.md` documents the format. Keys may be added; any other change needs a new version.
 
+mod effects;
 mod objects;
 #[cfg(test)]
 mod tests;
@@ -9,26 +10,31 @@ mod tests;
 use serde::Serialize;
 use uuid::Uuid;
 
-use self::objects::{Object, Target};
-use super::Job;
+use self::{
+    effects::EffectPart,
+    objects::{Object, Target, cluster_object, instance_object},
+};
+use super::{DirectChange, Job};
 use crate::{
+    access::Caller,
     hooks::timestamp,
     model::Cluster,
-    ops::{Op, Plan},
+    ops::{JobEffects, ObjectKind, Op, Plan},
 };
 
 const VERSION: u32 = 1;
 
 #[derive(Serialize)]
-struct OperationFile<'a> {
+struct OperationFile<'a, R> {
     version: u32,
     job: JobPart<'a>,
     op_id: &'static str,
     /// Without secrets.
-    request: Op,
+    request: R,
     object_type: &'static str,
     before: Option<Object<'a>>,
     after: Option<Object<'a>>,
+    effects: Vec<EffectPart<'a>>,
     deferral: Option<DeferralPart<'a>>,
 }
 
@@ -37,10 +43,12 @@ struct JobPart<'a> {
     id: u64,
     uuid: Uuid,
     user: &'a str,
-    caller: Option<&'a crate::access::Caller>,
+    caller: Option<&'a Caller>,
     project: Option<&'a str>,
     reason: &'a str,
     dry_run: bool,
+    repair: bool,
+    changes_nothing: bool,
     submitted: String,
     parent: Option<u64>,
 }
@@ -51,7 +59,7 @@ struct DeferralPart<'a> {
     since: String,
     deadline: String,
     retried_by: &'a [String],
-    retry_callers: &'a [crate::access::Caller],
+    retry_callers: &'a [Caller],
 }
 
 /// Returns the UUID of the object that an operation names, if that exists.
@@ -64,11 +72,25 @@ pub(super) fn operation_file(job: &Job, cluster: Option<&Cluster>, plan: Option<
     let submission = &job.submission;
     let target = Target::of(&submission.op);
     let edits = plan.map_or(&[][..], |plan| &plan.edits);
-    let mut edited = cluster.filter(|_| !edits.is_empty()).cloned();
-    edits.iter().for_each(|edit| edit.clone().apply(&mut edited));
-    let cluster_after = if edits.is_empty() { cluster } else { edited.as_ref() };
+    let planned_for = cluster.or(submission.context.new_cluster.as_deref());
+    let effects = planned_for.zip(plan).map(|(cluster, plan)| JobEffects::of(cluster, plan));
+    let cluster_after = effects.as_ref().map_or(cluster, |effects| effects.after.as_ref());
+    let list = effects.as_ref().map_or(&[][..], |effects| &effects.list);
+    let states =
+        Vec::from_iter(list.iter().map(|effect| effect.instance.as_ref().and_then(|it| it.effective())));
     let before = cluster.and_then(|cluster| target.find(cluster, None));
     let known = before.as_ref().map(|before| (before.uuid(), edits));
+    let mut after = cluster_after.and_then(|cluster| target.find(cluster, known));
+    // The parameters of one start are in no edit.
+    let effective =
+        states.iter().flatten().find(|it| after.as_ref().is_some_and(|after| after.uuid() == it.uuid));
+    if let Some((cluster, instance)) = cluster_after.zip(effective) {
+        after = Some(instance_object(cluster, instance));
+    }
+    let mut parts = Vec::new();
+    for (effect, state) in list.iter().zip(&states) {
+        parts.extend(planned_for.map(|old| EffectPart::of(effect, old, cluster_after.zip(state.as_deref()))));
+    }
     let file = OperationFile {
         version: VERSION,
         job: JobPart {
@@ -79,14 +101,17 @@ pub(super) fn operation_file(job: &Job, cluster: Option<&Cluster>, plan: Option<
             project: job.facts().project,
             reason: &submission.reason,
             dry_run: submission.dry_run,
+            repair: submission.is_repair(),
+            changes_nothing: effects.as_ref().is_some_and(JobEffects::changes_nothing),
             submitted: timestamp(submission.context.now_ms),
             parent: submission.parent,
         },
         op_id: submission.op.row().op_id,
         request: submission.op.redacted(),
         object_type: target.kind.as_str(),
-        after: cluster_after.and_then(|cluster| target.find(cluster, known)),
         before,
+        after,
+        effects: parts,
         deferral: job.deferral.as_ref().map(|deferral| DeferralPart {
             count: deferral.round,
             since: timestamp(deferral.since_ms),
@@ -94,6 +119,34 @@ pub(super) fn operation_file(job: &Job, cluster: Option<&Cluster>, plan: Option<
             retried_by: &deferral.retried_by,
             retry_callers: &deferral.retry_callers,
         }),
+    };
+    serde_json::to_string(&file).expect("its maps have keys that are text") + "\n"
+}
+
+/// Renders the file of a change that is no job.
+pub(super) fn direct_file(change: &DirectChange, cluster: &Cluster, caller: &Caller, now_ms: u64) -> String {
+    let file = OperationFile {
+        version: VERSION,
+        job: JobPart {
+            id: 0,
+            uuid: Uuid::nil(),
+            user: &caller.job_user(),
+            caller: Some(caller),
+            project: None,
+            reason: &change.reason,
+            dry_run: false,
+            repair: false,
+            changes_nothing: false,
+            submitted: timestamp(now_ms),
+            parent: None,
+        },
+        op_id: change.op_id,
+        request: &change.request,
+        object_type: ObjectKind::Cluster.as_str(),
+        before: Some(cluster_object(cluster)),
+        after: Some(cluster_object(cluster)),
+        effects: change.effects.iter().map(|effect| EffectPart::of(effect, cluster, None)).collect(),
+        deferral: None,
     };
     serde_json::to_string(&file).expect("its maps have keys that are text") + "\n"
 }

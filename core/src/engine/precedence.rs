@@ -1,7 +1,10 @@
 //! Keeps long jobs from delaying others: decides which waiters may be overtaken, and which backups are interrupted.
 
 use super::{Engine, Job, Level, LogEntry, Now, Priority, Stage, Submission};
-use crate::calls::{Call, NodeCall};
+use crate::{
+    access::CallerKind,
+    calls::{Call, NodeCall},
+};
 
 /// The user of the jobs that the master submits itself.
 pub const MASTER_USER: &str = "muster-masterd";
@@ -14,13 +17,20 @@ impl Submission {
         self.user == MASTER_USER
     }
 
-    /// Whether it is a short, urgent job of the master.
-    pub(super) fn is_repair(&self) -> bool {
-        self.is_automatic() && self.priority == Priority::FIRST && !self.op.properties().is_copy
+    /// Whether the master has submitted it to mend a failure: a restart, a recovery, a resync or a new replica.
+    pub fn is_repair(&self) -> bool {
+        // A client certificate may have the name of the master's user.
+        let is_system = self.context.caller.as_ref().is_none_or(|caller| caller.kind == CallerKind::System);
+        self.is_automatic() && is_system && self.priority == Priority::FIRST
+    }
+
+    /// Whether it is a repair that copies nothing.
+    pub(super) fn is_short_repair(&self) -> bool {
+        self.is_repair() && !self.op.properties().is_copy
     }
 
     pub(super) fn interrupts_backups(&self) -> bool {
-        self.is_repair() && self.op.properties().rescue.is_some()
+        self.is_short_repair() && self.op.properties().rescue.is_some()
     }
 }
 

@@ -4,19 +4,27 @@
 
 use std::collections::BTreeSet;
 
-use super::{Engine, Job};
+use uuid::Uuid;
+
+use super::Engine;
 use crate::{
     access::{Project, Usage},
-    model::{Cluster, Instance},
-    names::InstanceName,
-    ops::{ObjectKind, Plan, Refusal},
+    model::Cluster,
+    ops::{InstanceChange, JobEffects, Plan, Refusal},
 };
 
-fn growth(cluster: &Cluster, job: &Job, after: &Instance) -> Usage {
-    // The target, because a rename commits another name.
-    let before =
-        InstanceName::parse(&job.submission.op.target()).ok().and_then(|it| cluster.instances.get(&it));
-    Usage::growth(cluster, before.or(cluster.instances.get(&after.name)), after)
+/// Returns what a plan adds to the usage of each project.
+fn growth(cluster: &Cluster, plan: &Plan) -> Vec<(Uuid, Usage)> {
+    let effects = JobEffects::of(cluster, plan);
+    let of_instance = |change: &InstanceChange| {
+        let after = change.after.as_ref()?;
+        Some((after.project, Usage::growth(cluster, change.before.as_ref(), after)))
+    };
+    effects.edited().filter_map(of_instance).collect()
+}
+
+fn total(growth: &[(Uuid, Usage)], project: &Project) -> Usage {
+    growth.iter().filter(|(uuid, _)| *uuid == project.uuid).map(|(_, usage)| *usage).sum()
 }
 
 impl Engine {
@@ -56,32 +64,40 @@ impl Engine {
 
     /// Refuses a plan that needs more of a resource than its project has left.
     pub(super) fn check_quota(&self, id: u64, plan: &Plan) -> Result<(), Refusal> {
-        let job = &self.jobs[&id];
-        let after = plan.claim().filter(|_| job.submission.op.row().object == ObjectKind::Instance);
-        let Some((cluster, after)) = self.cluster.as_ref().zip(after) else { return Ok(()) };
-        let Some(project) = cluster.project(after.project).filter(|it| !it.quota.is_empty()) else {
-            return Ok(());
-        };
-        let needed = growth(cluster, job, after);
-        if needed == Usage::default() {
+        let Some(cluster) = &self.cluster else { return Ok(()) };
+        let has_quota = |project: Uuid| cluster.project(project).is_some_and(|it| !it.quota.is_empty());
+        if self.jobs[&id].submission.op.properties().adopts_state
+            || !plan.claims().any(|it| has_quota(it.project))
+        {
             return Ok(());
         }
-        let others =
-            self.locks.holders().filter(|(other, _)| *other != id).map(|(other, _)| &self.jobs[&other]);
-        let claims = others.filter_map(|job| {
-            Some(growth(cluster, job, job.uncommitted_instance().filter(|it| it.project == project.uuid)?))
-        });
-        let used: Usage = claims.chain([cluster.usage(project.uuid)]).sum();
-        for (&resource, &limit) in &project.quota {
-            let (needed, used) = (needed.get(resource), used.get(resource));
-            if needed > limit.saturating_sub(used) {
-                let [limit, used, needed] = [limit, used, needed].map(|amount| resource.show(amount));
-                return Err(Refusal::quota_exceeded(format!(
-                    "the quota of project {} is {limit}: it uses {used}, including running jobs, and this adds {needed}",
-                    project.name
-                )).about("project", &project.name));
+        let own = growth(cluster, plan);
+        for project in own.iter().filter_map(|(uuid, _)| cluster.project(*uuid)) {
+            let needed = total(&own, project);
+            if needed == Usage::default() {
+                continue;
             }
+            let others = self.locks.holders().filter(|(other, _)| *other != id);
+            let plans = others.filter_map(|(other, _)| self.jobs[&other].uncommitted_plan());
+            let plans = plans.filter(|plan| plan.claims().any(|it| it.project == project.uuid));
+            let claimed = plans.map(|plan| total(&growth(cluster, plan), project));
+            check_room(project, needed, claimed.chain([cluster.usage(project.uuid)]).sum())?;
         }
         Ok(())
     }
+}
+
+fn check_room(project: &Project, needed: Usage, used: Usage) -> Result<(), Refusal> {
+    for (&resource, &limit) in &project.quota {
+        let (needed, used) = (needed.get(resource), used.get(resource));
+        if needed > limit.saturating_sub(used) {
+            let [limit, used, needed] = [limit, used, needed].map(|amount| resource.show(amount));
+            return Err(Refusal::quota_exceeded(format!(
+                "the quota of project {} is {limit}: it uses {used}, including running jobs, and this adds {needed}",
+                project.name
+            ))
+            .about("project", &project.name));
+        }
+    }
+    Ok(())
 }

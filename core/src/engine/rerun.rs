@@ -6,7 +6,7 @@ use super::{Job, JobPhase, Outcome, ending::status};
 use crate::{
     hooks::{Class, Env, HookPhase, HookPolicy, ScriptOutcome},
     names::NodeName,
-    ops::{GLOBAL_PREFIX, Prepared},
+    ops::{EffectKind, GLOBAL_PREFIX, Prepared},
 };
 
 /// The parameters for rerunning one hook directory of a job.
@@ -75,7 +75,7 @@ impl Job {
         let prepared = self.prepared().ok_or(RerunError::NoEnvironment(id))?;
         let own = prepared.hook_prefix.as_deref();
         let known = HookPhase::of_directory(directory).filter(|(prefix, phase)| {
-            Some(*prefix) == own || (*prefix == GLOBAL_PREFIX && *phase != HookPhase::Failed)
+            Some(*prefix) == own || self.master_directories().any(|known| known == phase.directory(prefix))
         });
         let Some((prefix, phase)) = known else { return Err(self.other_directory(own, directory)) };
         if phase != HookPhase::Pre && !self.done() {
@@ -93,7 +93,7 @@ impl Job {
         };
         files.extend(prepared.files());
         let env = env.set("HOOKS_PHASE", prepared.policy.version.phase(phase));
-        let env = if is_global { env.set("HOOKS_PATH", GLOBAL_PREFIX) } else { env };
+        let env = if is_global { env.set("HOOKS_PATH", prefix) } else { env };
         let nodes = match (is_global, phase) {
             (true, _) => vec![master.clone()],
             (false, HookPhase::Post) => prepared.nodes.post.clone(),
@@ -102,6 +102,13 @@ impl Job {
         };
         let policy = prepared.policy.of(directory);
         Ok(HookRerun { phase, prefix: prefix.to_owned(), env, files, policy, nodes })
+    }
+
+    /// Iterates over the directories that only the master runs for it.
+    pub fn master_directories(&self) -> impl Iterator<Item = String> {
+        let pre = self.prepared().into_iter().flat_map(|prepared| prepared.effects.master_prefixes());
+        let post = self.done_effects().map(EffectKind::prefix).chain([GLOBAL_PREFIX]);
+        pre.map(|it| HookPhase::Pre.directory(it)).chain(post.map(|it| HookPhase::Post.directory(it)))
     }
 
     /// What is told at the job's end.
@@ -127,8 +134,7 @@ impl Job {
     fn other_directory(&self, own: Option<&str>, directory: &str) -> RerunError {
         let all = [HookPhase::Pre, HookPhase::Post, HookPhase::Failed];
         let own = own.into_iter().flat_map(|prefix| all.map(|phase| phase.directory(prefix)));
-        let global = [HookPhase::Pre, HookPhase::Post].map(|phase| phase.directory(GLOBAL_PREFIX));
-        let known: Vec<String> = own.chain(global).collect();
+        let known: Vec<String> = own.chain(self.master_directories()).collect();
         let near = crate::names::nearest(directory, known.iter().map(String::as_str));
         RerunError::OtherDirectory {
             job: self.id(),

@@ -59,7 +59,7 @@ impl Engine {
         match job.op.row().object {
             // It mostly waits for a lease to expire. The master limits how many it submits.
             ObjectKind::Instance if job.op.is_recovery() => Slot::Free,
-            ObjectKind::Instance if job.is_repair() => Slot::Repair,
+            ObjectKind::Instance if job.is_short_repair() => Slot::Repair,
             ObjectKind::Instance => self.node_of(locks).map_or(Slot::Any, Slot::Node),
             ObjectKind::Node | ObjectKind::Cluster | ObjectKind::Group | ObjectKind::Network
                 if is_bounded =>

@@ -26,7 +26,7 @@ fn script(name: &str, outcome: ScriptOutcome, duration_ms: u64) -> ScriptResult 
 /// What a node says of the pre phase of a start of `db1`, whose nodes are node1, the master, and node3.
 fn answer(node: &str) -> NodeAnswer {
     if node != "node1" {
-        let why = NotReached { reason: "connection refused".to_owned() };
+        let why = NotReached::new("connection refused".to_owned());
         let partial = vec![script("05-here", ScriptOutcome::Passed, 3)];
         return NodeAnswer::NotReached {
             why,

@@ -18,6 +18,8 @@ pub const VARIABLE_PREFIX: &str = "GANETI_";
 pub const OPERATION_VARIABLE: &str = "OPERATION_PATH";
 /// The variable that marks a redelivered run (hook rule B3).
 pub const DELAY_VARIABLE: &str = "HOOKS_DELAY_S";
+/// The prefix of the directories that every operation runs on the master: `global-pre.d`, `global-post.d`.
+pub const GLOBAL_PREFIX: &str = "global";
 /// The prefix of the scripts that rule out nodes for an instance. They run as pre scripts, but from [`PLACE_DIRECTORY`].
 pub const PLACE_PREFIX: &str = "instance-place";
 pub const PLACE_DIRECTORY: &str = "instance-place.d";

@@ -17,9 +17,9 @@ mod verdict;
 mod version;
 
 pub use env::{
-    DELAY_VARIABLE, DRILL_DIRECTORY, DRILL_PREFIX, Env, EnvError, HookPhase, OPERATION_VARIABLE,
-    PHASE_FAILED, PHASE_POST, PHASE_PRE, PLACE_DIRECTORY, PLACE_PREFIX, ROLL_DIRECTORY, ROLL_PREFIX,
-    SCRIPT_PATH, VARIABLE_PREFIX,
+    DELAY_VARIABLE, DRILL_DIRECTORY, DRILL_PREFIX, Env, EnvError, GLOBAL_PREFIX, HookPhase,
+    OPERATION_VARIABLE, PHASE_FAILED, PHASE_POST, PHASE_PRE, PLACE_DIRECTORY, PLACE_PREFIX, ROLL_DIRECTORY,
+    ROLL_PREFIX, SCRIPT_PATH, VARIABLE_PREFIX,
 };
 pub use identical::{GROUP_MIN, group_identical};
 pub use output_limit::{NodeOutput, PHASE_OUTPUT_BYTES_MAX, SCRIPTS_MAX, limit_output};
@@ -44,5 +44,5 @@ pub use timeouts::{
 };
 pub use timestamp::timestamp;
 pub(crate) use verdict::summaries;
-pub use verdict::{Objection, Rules, Verdict, fold_post, fold_pre};
+pub use verdict::{Guards, Objection, Rules, Verdict, fold_post, fold_pre};
 pub use version::{HOOKS_VERSION_FILE, HooksVersion};

@@ -162,7 +162,8 @@ pub struct HookResult {
     pub skipped: Vec<Skipped>,
     /// Set when the node could not run the directory: unreadable, can't spawn, output file not writable (D2, R3).
     pub failure: Option<String>,
-    /// The node has seen that no `global-post.d` is there; said by nodes that were asked for a global directory.
+    /// The node has neither `global-post.d` nor a post directory of the job's effects; said by nodes that were asked for a
+    /// global directory.
     pub global_post_absent: bool,
 }
 
@@ -171,6 +172,15 @@ pub struct HookResult {
 pub struct NotReached {
     /// In words, certificate trouble named.
     pub reason: String,
+    /// The directories of the run that have scripts on the master's host. The master reads them from its disk.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub guards: Vec<String>,
+}
+
+impl NotReached {
+    pub fn new(reason: String) -> Self {
+        NotReached { reason, guards: Vec::new() }
+    }
 }
 
 /// A node's answer, or its absence.

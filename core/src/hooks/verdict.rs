@@ -34,27 +34,37 @@ pub struct Verdict {
     pub warnings: Vec<String>,
 }
 
-/// The policies of a phase: for the operation's own directory, and for the global one that the master also runs.
+/// The policies of a phase: for the operation's own directory, and for those that only the master runs.
 #[derive(Debug, Clone)]
 pub struct Rules {
     own: HookPolicy,
-    global: HookPolicy,
-    /// A node outside of the operation's set, which runs the global directory alone.
+    /// With the settings of all directories.
+    cluster: HookPolicy,
+    /// A node outside of the operation's set, which runs the master's directories alone.
     outside: Option<NodeName>,
-    /// A node whose silence denies, whatever set it is in, and the directory whose policy says so.
-    guarding: Option<(NodeName, String)>,
+    guards: Option<Guards>,
+}
+
+/// The directories that only the master's node runs, and that its silence may therefore not skip (hook rule R11).
+#[derive(Debug, Clone)]
+pub struct Guards {
+    pub node: NodeName,
+    pub directories: Vec<String>,
+    /// Whether the job goes on without them, unless a directory has `unreachable=deny`.
+    pub is_exempt: bool,
 }
 
 impl Rules {
-    pub fn new(policy: &HookPolicy, own: &str, global: &str) -> Self {
-        Rules { own: policy.of(own), global: policy.of(global), outside: None, guarding: None }
+    pub fn new(policy: &HookPolicy, own: &str) -> Self {
+        Rules { own: policy.of(own), cluster: policy.clone(), outside: None, guards: None }
     }
 
-    /// Of the global directory, where the operation has none of its own: silence denies nothing.
+    /// Returns the rules of a directory that only the master runs, for an operation that has none of its own. Silence denies
+    /// only through [`Rules::with_guards`].
     pub fn global_alone(policy: &HookPolicy, global: &str) -> Self {
-        let global = policy.of(global);
-        let own = HookPolicy { master_required: false, unreachable: OnUnreachable::Allow, ..global.clone() };
-        Rules { own, global, outside: None, guarding: None }
+        let own =
+            HookPolicy { master_required: false, unreachable: OnUnreachable::Allow, ..policy.of(global) };
+        Rules { own, ..Rules::new(policy, global) }
     }
 
     /// The same where a node outside of the operation's set runs the global directory alone: its silence denies nothing.
@@ -63,21 +73,48 @@ impl Rules {
         Rules { outside: Some(node.clone()), ..self }
     }
 
-    /// Makes the silence of the master's node deny, if `unreachable=deny` is set on a directory that only
-    /// this node runs. The cluster's default does not count (hook rule R11).
     #[must_use]
-    pub fn with_guard(self, policy: &HookPolicy, directory: &str, master: &NodeName) -> Self {
-        let guarding = policy.fails_closed(directory).then(|| (master.clone(), directory.to_owned()));
-        Rules { guarding, ..self }
+    pub fn with_guards(self, guards: Guards) -> Self {
+        Rules { guards: Some(guards), ..self }
     }
 
-    /// What holds for a script: the name of one of the global directory has the directory before it.
-    pub fn of(&self, script: &ScriptResult) -> &HookPolicy {
-        if script.name.contains('/') { &self.global } else { &self.own }
+    /// Returns the policy of a script's directory.
+    pub fn of(&self, script: &ScriptResult) -> HookPolicy {
+        script.directory().map_or_else(|| self.own.clone(), |directory| self.cluster.of(directory))
     }
 
     fn remark(&self, script: &ScriptResult) -> Option<String> {
         self.of(script).remark(&script.outcome)
+    }
+
+    /// Returns why the silence of a node denies the job although it may be outside of the operation's set.
+    fn skipped_guards(&self, report: &NodeReport) -> Option<String> {
+        let guards = self.guards.as_ref().filter(|guards| guards.node == report.node)?;
+        let has_scripts = |directory: &String| match &report.answer {
+            NodeAnswer::NotReached { why, .. } => why.guards.contains(directory),
+            // Only a run with scripts can be lost.
+            NodeAnswer::Lost => true,
+            NodeAnswer::Answered(_) => false,
+        };
+        let (mut reasons, mut commands) = (Vec::new(), Vec::new());
+        for directory in &guards.directories {
+            let reason = match self.cluster.directories.get(directory).and_then(|own| own.unreachable) {
+                Some(OnUnreachable::Deny) => "has the policy unreachable=deny",
+                None if !guards.is_exempt && self.cluster.master_required && has_scripts(directory) => {
+                    "has scripts that must run"
+                }
+                Some(OnUnreachable::Allow) | None => continue,
+            };
+            reasons.push(format!("{directory} {reason}"));
+            commands.push(format!("gnt-hooks policy set {directory} unreachable=allow"));
+        }
+        (!reasons.is_empty()).then(|| {
+            format!(
+                "{}; start muster-noded there, or have an admin run: {}",
+                reasons.join(", and "),
+                commands.join("; ")
+            )
+        })
     }
 }
 
@@ -124,11 +161,8 @@ fn fold_pre_node(
         }
     }
     let silence = silence?;
-    if let Some((_, directory)) = rules.guarding.as_ref().filter(|(guarding, _)| guarding == node) {
-        let reason = format!(
-            "{silence}, and {directory} has the policy unreachable=deny; start muster-noded there, or have \
-             an admin run: gnt-hooks policy set {directory} unreachable=allow"
-        );
+    if let Some(skipped) = rules.skipped_guards(report) {
+        let reason = format!("{silence}, and {skipped}");
         verdict.master_unasked = Some(reason.clone());
         verdict.objections.push(of_node(reason));
         return None;
@@ -217,6 +251,11 @@ impl NodeReport {
 const WARNING_CHARS_MAX: usize = 200;
 
 impl ScriptResult {
+    /// Returns the directory that its name has before it, as those of the global and effect directories do.
+    pub fn directory(&self) -> Option<&str> {
+        self.name.split_once('/').map(|(directory, _)| directory)
+    }
+
     /// Returns the start of the first line that the script wrote, to stderr or else to stdout.
     pub(crate) fn first_line(&self) -> Option<String> {
         let written = [&self.stderr, &self.stdout].map(|stream| stream.text());
@@ -286,13 +325,13 @@ mod tests {
 
     fn silent(node: &str, partial: NodeReport) -> NodeReport {
         let NodeAnswer::Answered(partial) = partial.answer else { panic!("a partial answer is an answer") };
-        let why = NotReached { reason: "connection refused".to_owned() };
+        let why = NotReached::new("connection refused".to_owned());
         NodeReport { node: name(node), answer: NodeAnswer::NotReached { why, partial }, duration_ms: 9 }
     }
 
     /// Number of objections, whether the master was not asked, number of warnings.
     fn check(policy: &HookPolicy, reports: &[NodeReport], expected: (usize, bool, usize)) -> Verdict {
-        let rules = Rules::new(policy, "node-add-pre.d", "global-pre.d");
+        let rules = Rules::new(policy, "node-add-pre.d");
         let verdict = fold_pre(&rules, &name("m"), reports);
         let found = (verdict.objections.len(), verdict.master_unasked.is_some(), verdict.warnings.len());
         assert_eq!(found, expected, "{reports:?}");
@@ -337,7 +376,7 @@ mod tests {
     #[test]
     fn r5_a_master_outside_the_set_is_not_required() {
         let policy = HookPolicy { unreachable: OnUnreachable::Deny, ..HookPolicy::default() };
-        let rules = Rules::new(&policy, "node-migrate-pre.d", "global-pre.d").with_outside(&name("m"));
+        let rules = Rules::new(&policy, "node-migrate-pre.d").with_outside(&name("m"));
         let reports = [silent("m", answered("m", &[])), silent("a", answered("a", &[]))];
         let verdict = fold_pre(&rules, &name("m"), &reports);
         assert_eq!((verdict.objections.len(), verdict.master_unasked), (1, None));

@@ -56,7 +56,7 @@ impl<'a> Location<'a> {
         match self.run_for {
             RunFor::Operation(..) => false,
             RunFor::Point(point) => match point.kind {
-                PointKind::Global | PointKind::Event | PointKind::Place => true,
+                PointKind::Global | PointKind::Effect | PointKind::Event | PointKind::Place => true,
                 PointKind::Sync | PointKind::Roll | PointKind::Drill | PointKind::Console => false,
             },
         }
@@ -68,6 +68,7 @@ impl<'a> Location<'a> {
             RunFor::Operation(_, HookPhase::Pre) => "which denies the operation",
             RunFor::Point(point) => match (point.kind, point.phase) {
                 (PointKind::Global, HookPhase::Pre) => "which denies every operation",
+                (PointKind::Effect, HookPhase::Pre) => "which denies every job with that effect",
                 (PointKind::Console, _) => "which denies every console, screen and log",
                 (PointKind::Roll, _) => "which stops gnt-cluster roll",
                 (PointKind::Drill, _) => "which fails the drill",
@@ -76,7 +77,7 @@ impl<'a> Location<'a> {
                 (PointKind::Event, _) => {
                     "which is reported in the master's log and leaves the script's work unfinished"
                 }
-                (PointKind::Global, HookPhase::Post | HookPhase::Failed) => AFTERWARDS,
+                (PointKind::Global | PointKind::Effect, HookPhase::Post | HookPhase::Failed) => AFTERWARDS,
             },
             RunFor::Operation(_, HookPhase::Post | HookPhase::Failed) => AFTERWARDS,
         }
@@ -85,9 +86,11 @@ impl<'a> Location<'a> {
     fn decides(&self) -> &'static str {
         match self.run_for {
             RunFor::Operation(_, HookPhase::Pre) => "controls which operations are allowed",
-            RunFor::Point(PointHooks { kind: PointKind::Global, phase: HookPhase::Pre, .. }) => {
-                "controls which operations are allowed"
-            }
+            RunFor::Point(PointHooks {
+                kind: PointKind::Global | PointKind::Effect,
+                phase: HookPhase::Pre,
+                ..
+            }) => "controls which operations are allowed",
             RunFor::Point(PointHooks { kind: PointKind::Console, .. }) => "controls who may open consoles",
             RunFor::Point(PointHooks { kind: PointKind::Roll, .. }) => "controls what gnt-cluster roll runs",
             RunFor::Point(PointHooks { kind: PointKind::Drill, .. }) => "controls what a restore drill runs",

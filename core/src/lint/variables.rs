@@ -3,11 +3,15 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Finding, Rule, first_line::Program, line_ends::is_posix_shell, location::Location, python, shell,
+    Finding, Rule,
+    first_line::{self, Program},
+    line_ends::is_posix_shell,
+    location::Location,
+    python, shell,
 };
 use crate::{
-    hooks::VARIABLE_PREFIX,
-    reference::{Presence, common_variables},
+    hooks::{HooksVersion, VARIABLE_PREFIX},
+    reference::{Presence, Reference, common_variables},
 };
 
 /// A script's uses of `GANETI_*` variables. Names are without prefix.
@@ -69,7 +73,46 @@ pub(super) fn check(place: &Location<'_>, content: &[u8], program: &Program) -> 
         };
         found.extend(finding);
     }
+    let is_mode =
+        |name: &str| ["ADD_MODE", "INSTANCE_ADD_MODE"].contains(&name) && place.presence(name).is_some();
+    if let Some(name) = all_names().find(|name| is_mode(name)) {
+        found.extend(add_mode(name, content));
+    }
     found
+}
+
+/// Warns of the modes that Ganeti does not have, unless the script shows that its author knows of them.
+fn add_mode(name: &str, content: &[u8]) -> Option<Finding> {
+    if content.windows(3).any(|word| word.eq_ignore_ascii_case(b"ovf")) {
+        return None;
+    }
+    let surprise = format!(
+        "{VARIABLE_PREFIX}{name} is `import` for an OVF package too, with an empty {VARIABLE_PREFIX}SRC_PATH, and `clone` for a clone"
+    );
+    Some(Finding::new(Rule::AddMode, surprise, "handle both, and mention OVF in a comment to silence this"))
+}
+
+/// Lists the variables that a script reads although only the other version of the interface sets them. A script that reads
+/// `GANETI_HOOKS_VERSION` is taken to be written for both.
+pub fn other_version_reads(version: HooksVersion, directory: &str, content: &[u8]) -> Vec<String> {
+    let Some(reads) =
+        first_line::check(content, "", &|_| true).1.and_then(|program| reads(content, &program))
+    else {
+        return Vec::new();
+    };
+    let names = BTreeSet::from_iter(
+        reads.plain.iter().map(|read| read.name.as_str()).chain(reads.guarded.iter().map(String::as_str)),
+    );
+    if names.contains("HOOKS_VERSION") {
+        return Vec::new();
+    }
+    let is_set = |version, name: &str| {
+        Location::find(Reference::of(version), directory).is_some_and(|place| place.presence(name).is_some())
+    };
+    let is_foreign =
+        |name: &str| !is_set(version, name) && HooksVersion::ALL.into_iter().any(|other| is_set(other, name));
+    let foreign = names.into_iter().filter(|name| !reads.assigned.contains(*name) && is_foreign(name));
+    foreign.map(|name| format!("{VARIABLE_PREFIX}{name}")).collect()
 }
 
 fn maybe_unset(place: &Location<'_>, read: &Read) -> Finding {

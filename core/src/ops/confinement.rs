@@ -57,7 +57,9 @@ impl Op {
     pub(super) fn check_confined_values(&self, cluster: &Cluster, project: &Project) -> Result<(), Denial> {
         let team = Team { cluster, project };
         if let Op::InstanceAdd(op) = self {
-            params(&op.hv).and(params(&op.be))?;
+            // A copy may not bring the PCI devices of its source, so a member must be able to leave them out.
+            let drops_devices = |name: &str, value: &str| name == "pci_devices" && value.is_empty();
+            params_except(&op.hv, drops_devices).and(params(&op.be))?;
             team.os(op.os.as_ref()).and(team.pool(op.pool.as_ref())).and(team.placement(&op.placement))?;
             op.disks.iter().try_for_each(|disk| team.disk(disk))?;
             op.nics.iter().try_for_each(|nic| team.nic(nic))?;
@@ -80,7 +82,15 @@ impl Op {
 }
 
 fn params<T: ParamSet>(change: &ParamChange<T>) -> Result<(), Denial> {
-    match change.iter().find(|(name, _)| !T::def(name).is_some_and(|def| def.is_for_teams)) {
+    params_except(change, |_, _| false)
+}
+
+fn params_except<T: ParamSet>(
+    change: &ParamChange<T>,
+    is_exempt: fn(&str, &str) -> bool,
+) -> Result<(), Denial> {
+    let is_allowed = |name, value| is_exempt(name, value) || T::def(name).is_some_and(|def| def.is_for_teams);
+    match change.iter().find(|&(name, value)| !is_allowed(name, value)) {
         Some((name, _)) => Err(forbidden(&format!("setting the {} parameter {name}", T::KIND))),
         None => Ok(()),
     }

@@ -77,6 +77,9 @@ pub struct SubmitContext {
     /// Filled in by the engine for each check, and not stored.
     #[serde(skip)]
     pub pending_addresses: PendingAddresses,
+    /// The job's reason, likewise.
+    #[serde(skip)]
+    pub reason: String,
 }
 
 impl SubmitContext {

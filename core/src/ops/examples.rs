@@ -539,7 +539,12 @@ pub(crate) fn refused<O: super::Operation>(
     local: &NodeName,
     text: &str,
 ) {
-    match op.check(super::CheckInput { cluster, context, local, undone: &[], hosts: None }) {
+    let given = super::CheckInput { cluster, context, local, undone: &[], hosts: None };
+    let checked = op.check(given).and_then(|checked| {
+        let effects = super::JobEffects::of(cluster, &op.plan(given, &checked));
+        super::instance_policy::check(given, &effects, op.properties().waives_policy)
+    });
+    match checked {
         Ok(_) => panic!("{} of {} was not refused with {text:?}", O::ROW.op_id, op.target()),
         Err(refusal) => {
             assert!(refusal.message.contains(text), "{:?} does not hold {text:?}", refusal.message)
@@ -557,14 +562,7 @@ pub(crate) fn prepared<O: super::Operation>(
 ) -> super::Prepared {
     use crate::calls::{Call, NodeCall};
 
-    let job = super::JobFacts {
-        id: 17,
-        user: "root",
-        reason: "because",
-        dry_run: false,
-        caller: None,
-        project: None,
-    };
+    let job = super::JobFacts { reason: "because", ..super::JobFacts::example(17) };
     let given = super::CheckInput { cluster, context, local, undone: &[], hosts: None };
     let mut prepared = super::prepare::prepare(op, given, &job).expect("the example is good");
     prepared

@@ -1,4 +1,4 @@
-//! Checks of an instance's parameters: that its guest can start with them, and that the instance policy allows them.
+//! Checks of an instance's parameters: that its guest can start with them, and that it can be recovered.
 
 use super::Refusal;
 use crate::{
@@ -46,29 +46,6 @@ pub(super) fn change_params(
 /// Refuses an instance whose guest could not be started.
 pub(super) fn check(cluster: &Cluster, instance: &Instance) -> Result<(), Refusal> {
     Ok(GuestSpec::of(cluster, instance).check(cluster.allowed.directories.iter())?)
-}
-
-/// Refuses violations of the policy of the primary node's group that the instance did not have `before`. With `ignore`, it
-/// returns them as warnings.
-pub(super) fn check_policy(
-    cluster: &Cluster,
-    before: Option<&Instance>,
-    after: &Instance,
-    ignore: bool,
-) -> Result<Vec<String>, Refusal> {
-    let old = before.map(|before| cluster.policy_violations(before)).unwrap_or_default();
-    let mut new = cluster.policy_violations(after);
-    new.retain(|violation| !old.contains(violation));
-    if new.is_empty() {
-        return Ok(new);
-    }
-    let group = cluster.group_of(&after.primary).map_or("", |group| group.name.as_str());
-    let message = format!("{} violates the instance policy of group {group}: {}", after.name, new.join("; "));
-    if ignore {
-        Ok(vec![message])
-    } else {
-        Err(Refusal::policy_violation(format!("{message} (--ignore-ipolicy allows it)")))
-    }
 }
 
 /// Refuses an instance that sets `on_failure=recover` and could not be recovered, unless that was so `before`. One that

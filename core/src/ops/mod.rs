@@ -3,7 +3,7 @@
 //! Operations are grouped by object, as `<noun>/<verb>.rs`. They share `lookup` (objects by name), `addresses` (address
 //! checks), `guest` (parameter and policy checks), `plan`, `plan_parts` and `volumes` (steps and edits) and `hooks` (hook nodes and
 //! variables). `placing` finds the nodes that an operation leaves open. `prepare` checks and plans an operation for the engine,
-//! and `needs` does so for admission.
+//! and `needs` does so for admission. `effects` derives from a plan what it does, and `plan_rules` judges that.
 //!
 //! # Adding an operation
 //!
@@ -12,7 +12,7 @@
 //! 1. In `core/src/ops/<noun>/<verb>.rs`, implement [`Operation`]: its [`Row`], locks, check, plan, hooks,
 //!    redaction and examples. Override `placement` if it puts more on a node, `inquiry`, `os_use` or `adopted`
 //!    if it needs more from nodes than its plan shows, and `properties` if any of [`Properties`] applies.
-//!    Admission, the guards and the engine follow from these: add nothing to the master.
+//!    Admission, effects, the guards and the engine follow from these: add nothing to the master.
 //!    A project's operators may submit it only if its row has [`Submitter::Team`].
 //! 2. Add the `mod` line to `core/src/ops/<noun>/mod.rs`.
 //! 3. List it in `operations!` below. The property tests (laws) then run on its examples.
@@ -44,6 +44,7 @@ use crate::{
 
 mod access;
 mod addresses;
+mod admin_settings;
 mod authorize;
 mod backup;
 mod certificate;
@@ -53,6 +54,7 @@ mod confinement;
 mod context;
 pub mod desired;
 mod disk;
+mod effects;
 pub mod examples;
 mod full_names;
 mod ganeti;
@@ -60,6 +62,7 @@ mod group;
 mod guest;
 mod hooks;
 mod instance;
+mod instance_policy;
 mod job;
 mod lookup;
 mod mirror;
@@ -71,6 +74,7 @@ mod os;
 mod placing;
 mod plan;
 mod plan_parts;
+mod plan_rules;
 mod precondition;
 mod prepare;
 mod project_rules;
@@ -92,15 +96,17 @@ mod volumes;
 pub use crate::{
     amounts::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX},
     change::{Change, IpChange},
+    hooks::GLOBAL_PREFIX,
     refusal::Refusal,
 };
 pub use condition::Condition;
 pub use context::{PendingNode, SubmitContext};
+pub use effects::{DataKind, DataLocation, EffectKind, EffectSummary, InstanceChange, JobEffect, JobEffects};
 pub use full_names::KnownName;
 pub use hooks::points::{
     ADDRESS_GIVEN_UP, ADDRESS_TAKEN, ADDRESS_VARIABLES, AFTER_VARIABLES, AddressPoint, CONSOLE_PREFIX,
-    CONSOLE_VARIABLES, EVENT_POINTS, EventPoint, GLOBAL_PREFIX, PLACE_CANDIDATES, PLACE_VARIABLES,
-    PlaceSubject, SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, console_env, event_env, job_env,
+    CONSOLE_VARIABLES, EVENT_POINTS, EventPoint, PLACE_CANDIDATES, PLACE_VARIABLES, PlaceSubject,
+    SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, console_env, direct_env, event_env, job_env,
     place_env, point_directories, roll_env, sync_env,
 };
 pub use hooks::{HookObject, HookRow, Hooks};

@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Op, Refusal, mirror::replica_check::ReplicaCheck};
+use super::{Condition, DataLocation, EffectSummary, Op, Refusal, mirror::replica_check::ReplicaCheck};
 use crate::{
     calls::{Call, Description},
     edit::Edit,
@@ -95,6 +95,9 @@ pub struct Plan {
     /// The same for what is no cause for concern, such as the backup that it has chosen.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// The backup, instance or upload from which its instance is made. The calls name only files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Box<DataLocation>>,
 }
 
 /// An operation that a job submits, with the same user and reason.
@@ -327,6 +330,8 @@ pub struct Prepared {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub post_offline: Vec<NodeName>,
     pub plan: Plan,
+    #[serde(default, skip_serializing_if = "EffectSummary::is_empty")]
+    pub effects: EffectSummary,
     /// The operation as JSON (hook rule E6), which the engine adds. Jobs that release 0.1.0 started have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation_file: Option<Arc<str>>,
@@ -344,6 +349,7 @@ impl Prepared {
             nodes: HookNodes::default(),
             post_offline: Vec::new(),
             plan: Plan::new(),
+            effects: EffectSummary::default(),
             operation_file: None,
         }
     }

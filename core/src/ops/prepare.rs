@@ -1,16 +1,15 @@
 //! Preparation of an operation: its check, its plan, and the nodes and environment of its hooks.
 
 use super::{
-    CheckInput, DisksActivate, DisksDeactivate, HookNodes, InstanceRemove, InstanceShutdown, InstanceStart,
-    ObjectKind, Op, Operation, Plan, Prepared, Refusal, Row, hooks::points, snapshot,
+    CheckInput, HookNodes, JobEffects, ObjectKind, Op, Operation, Plan, Prepared, Refusal, hooks::points,
+    plan_rules::Subject, snapshot,
 };
 use crate::{
     edit::Edit,
     facts::facts_env,
     hooks::{Env, HookPhase, HooksVersion},
     model::{Cluster, Instance},
-    names::{InstanceName, NodeName},
-    ops::{BackupDrill, BackupRemove, BackupUpload, BackupVerify, SnapshotRemove},
+    names::NodeName,
 };
 
 /// The properties of a job that hook scripts see.
@@ -28,6 +27,23 @@ pub struct JobFacts<'a> {
     pub caller: Option<&'a crate::access::Caller>,
     /// `GANETI_PROJECT`.
     pub project: Option<&'a str>,
+    /// `GANETI_REPAIR`.
+    pub is_repair: bool,
+}
+
+impl JobFacts<'_> {
+    /// Returns a job of `root`, for references and tests.
+    pub fn example(id: u64) -> Self {
+        JobFacts {
+            id,
+            user: "root",
+            reason: "",
+            dry_run: false,
+            caller: None,
+            project: None,
+            is_repair: false,
+        }
+    }
 }
 
 /// The configuration that an operation is checked against: that of the cluster, or the one that an init would make.
@@ -58,8 +74,8 @@ pub(super) fn prepare<O: Operation>(
     job: &JobFacts<'_>,
 ) -> Result<Prepared, Refusal> {
     let checked = op.check(given)?;
-    let mut prepared = prepare_checked(op, given, &checked, job);
-    complete_plan(given, &O::ROW, &op.target(), &mut prepared.plan)?;
+    let (mut prepared, effects) = prepare_checked(op, given, &checked, job);
+    Subject::of(op).complete(given, &mut prepared.plan, &effects)?;
     // As post scripts get them: all together.
     prepared.env.clone().with(prepared.env_post.clone()).validate()?;
     Ok(prepared)
@@ -69,70 +85,16 @@ impl Op {
     /// Checks and plans it, and returns the instance that it would commit.
     pub fn claim(&self, given: CheckInput<'_>) -> Result<Option<Instance>, Refusal> {
         let plan = self.own_plan(given)?;
-        check_plan(given, self.row(), &self.target(), &plan)?;
+        self.subject().check(given, &plan, &JobEffects::of(given.cluster, &plan))?;
         Ok(plan.claim().cloned())
     }
 
     /// Returns the steps and edits that its job would have.
     pub(super) fn plan(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         let mut plan = self.own_plan(given)?;
-        complete_plan(given, self.row(), &self.target(), &mut plan)?;
+        let effects = JobEffects::of(given.cluster, &plan);
+        self.subject().complete(given, &mut plan, &effects)?;
         Ok(plan)
-    }
-}
-
-/// Checks a plan, and adds the steps that protect its instance's data.
-fn complete_plan(given: CheckInput<'_>, row: &Row, target: &str, plan: &mut Plan) -> Result<(), Refusal> {
-    check_plan(given, row, target, plan)?;
-    let cluster = given.cluster;
-    if let Some(before) = target_instance(cluster, row, target) {
-        super::survivors::add_checks(plan, cluster, before)?;
-        super::unconfirmed::check(plan, cluster, before)?;
-    }
-    super::os::iso::add_fetches(plan, cluster);
-    Ok(())
-}
-
-/// Returns the instance on which an operation acts. An upload and a drill only read its backups.
-pub(super) fn target_instance<'a>(cluster: &'a Cluster, row: &Row, target: &str) -> Option<&'a Instance> {
-    let acts = row.object == ObjectKind::Instance
-        && ![BackupUpload::ROW.op_id, BackupDrill::ROW.op_id].contains(&row.op_id);
-    cluster.instances.get(&InstanceName::parse(target).ok().filter(|_| acts)?)
-}
-
-/// Applies the rules that hold for every operation: an instance stays within the reach of its pools, and no node works on
-/// disks that are in use on the host.
-pub(super) fn check_plan(given: CheckInput<'_>, row: &Row, target: &str, plan: &Plan) -> Result<(), Refusal> {
-    if row.object != ObjectKind::Instance {
-        return Ok(());
-    }
-    let cluster = given.cluster;
-    let before = target_instance(cluster, row, target);
-    super::protection::check(cluster, row, before, plan)?;
-    plan.claim().map_or(Ok(()), |after| super::project_rules::check(given, before, after))?;
-    super::ganeti::guards::check(cluster, row, before, plan)?;
-    let allowed = [
-        DisksActivate::ROW,
-        DisksDeactivate::ROW,
-        InstanceStart::ROW,
-        InstanceShutdown::ROW,
-        InstanceRemove::ROW,
-        BackupRemove::ROW,
-        BackupVerify::ROW,
-        SnapshotRemove::ROW,
-    ];
-    let uses_disks = !plan.steps.is_empty() || !plan.cleanups.is_empty();
-    if before.is_some_and(|it| it.disks_active)
-        && uses_disks
-        && allowed.iter().all(|it| it.op_id != row.op_id)
-    {
-        return Err(Refusal::wrong_state(format!(
-            "its disks are active: run gnt-instance deactivate-disks {target} first"
-        )));
-    }
-    match plan.claim().filter(|after| before.is_none_or(|before| before.volumes().ne(after.volumes()))) {
-        Some(after) => cluster.check_pools(after).map_err(Refusal::invalid),
-        None => Ok(()),
     }
 }
 
@@ -141,12 +103,14 @@ pub(super) fn prepare_checked<O: Operation>(
     given: CheckInput<'_>,
     checked: &O::Checked,
     job: &JobFacts<'_>,
-) -> Prepared {
+) -> (Prepared, JobEffects) {
     let mut plan = op.plan(given, checked);
     stamp_instances(&mut plan, given);
     stamp_networks(&mut plan, given.cluster);
     plan.warnings.extend(snapshot::common::left_behind(given.cluster, &plan));
     plan.warnings.extend(super::backup::owners::colocated(given.cluster, &plan));
+    let effects = JobEffects::of(given.cluster, &plan);
+    let summary = effects.summary();
     let (nodes, env, env_post) = hooks(op, given, checked, &plan, job);
     let (nodes, mut post_offline) = node_sets(nodes, given.cluster, &plan);
     let hook_prefix = O::ROW.prefix_in(given.cluster.hooks.version);
@@ -157,17 +121,19 @@ pub(super) fn prepare_checked<O: Operation>(
         .edits
         .iter()
         .find_map(|edit| if let Edit::MasterSet { node } = edit { Some(node.clone()) } else { None });
-    Prepared {
+    let prepared = Prepared {
         policy: given.cluster.hooks.clone(),
         hook_prefix: hook_prefix.map(str::to_owned),
-        env,
+        env: env.with(summary.env()),
         env_post,
         master_post: master_post.unwrap_or_else(|| given.cluster.master.clone()),
         nodes,
         post_offline,
         plan,
+        effects: summary,
         operation_file: None,
-    }
+    };
+    (prepared, effects)
 }
 
 /// Advances the serial number and the modification time of each existing instance that the plan changes.

@@ -2,11 +2,16 @@
 //!
 //! Only a new use of something is checked, so a project's lists can shrink without stopping its guests or their recovery.
 
-use super::{CheckInput, InstanceAdd, ObjectKind, Op, Plan, Refusal, TagsDel, TagsSet};
+use std::collections::BTreeSet;
+
+use super::{
+    CheckInput, DataKind, EffectKind, InstanceAdd, JobEffect, JobEffects, ObjectKind, Op, Plan, Refusal,
+    TagsDel, TagsSet, admin_settings,
+};
 use crate::{
     access::{DEFAULT_PROJECT, Project, Resource, Usage},
     edit::Edit,
-    model::{Cluster, Instance, Nic, backup::ExportChange},
+    model::{Cluster, Disk, Instance, Nic, backup::ExportChange},
     names::{InstanceName, NodeName},
     params::{NicMode, NicParams, resolve},
     tags::TagObject,
@@ -91,44 +96,105 @@ impl Op {
     }
 }
 
-pub(super) fn check(
-    given: CheckInput<'_>,
-    before: Option<&Instance>,
-    after: &Instance,
-) -> Result<(), Refusal> {
+pub(super) fn check(given: CheckInput<'_>, effects: &JobEffects) -> Result<(), Refusal> {
     let cluster = given.cluster;
-    let Some(project) = cluster.project(after.project) else { return Ok(()) };
-    let before = before.filter(|before| before.project == after.project);
-    let had = before.map(|before| forbidden(cluster, project, before)).unwrap_or_default();
-    if let Some(what) = forbidden(cluster, project, after).iter().find(|what| !had.contains(what)) {
-        return Err(Refusal::policy_violation(format!("project {} may not use {what}", project.name))
-            .about("project", &project.name));
-    }
-    if given.context.is_confined {
-        check_nics(cluster, before, after)?;
-        super::network::spoof_filter::check_confined(cluster, before, after)?;
-        check_devices(cluster, before, after)?;
-        before
-            .filter(|it| it.up && after.up)
-            .map_or(Ok(()), |it| check_shrinking(cluster, project, it, after))?;
+    for change in effects.edited() {
+        let Some(after) = &change.after else { continue };
+        let Some(project) = cluster.project(after.project) else { continue };
+        let before = change.before.as_ref().filter(|before| before.project == after.project);
+        let is_copy = effects.on(change, EffectKind::CopyData).any(|effect| fills_from_saved(effect, after));
+        if let Some(what) = new_use(cluster, project, before, after, is_copy) {
+            return Err(Refusal::policy_violation(format!("project {} may not use {what}", project.name))
+                .about("project", &project.name));
+        }
+        if given.context.is_confined {
+            check_nics(cluster, before, after)?;
+            super::network::spoof_filter::check_confined(cluster, before, after)?;
+            check_devices(cluster, before, after)?;
+            if let Some(before) = before {
+                admin_settings::check(before, after)?;
+                if before.up && after.up {
+                    check_shrinking(cluster, project, before, after)?;
+                }
+            }
+        }
     }
     Ok(())
 }
 
-/// Names what an instance uses beyond its project's lists.
-fn forbidden(cluster: &Cluster, project: &Project, instance: &Instance) -> Vec<String> {
-    let networks = instance.nics.iter().filter_map(|nic| cluster.network_of(nic));
-    let networks = networks.filter(|network| !project.networks.contains(&network.uuid));
-    let disks = instance.disks.iter().filter(|disk| !project.pools.contains(&disk.volume.pool));
-    let nodes = instance.replicas().map(|replica| &replica.node).chain([&instance.primary]);
-    let groups =
-        nodes.filter_map(|node| cluster.group_of(node)).filter(|it| !project.node_groups.contains(&it.uuid));
-    networks
-        .map(|network| format!("network {}", network.name))
-        .chain(disks.map(|disk| format!("pool {}", disk.volume.pool)))
-        .chain(groups.map(|group| format!("node group {}", group.name)))
-        .chain((!project.allows_os(&instance.os)).then(|| format!("OS {}", instance.os)))
-        .collect()
+/// Whether a copy gives an instance the disks of a backup, a snapshot or another instance of the cluster.
+fn fills_from_saved(effect: &JobEffect, instance: &Instance) -> bool {
+    let (Some(source), Some(destination)) = (&effect.source, &effect.destination) else { return false };
+    let is_saved = match source.kind {
+        DataKind::Backup | DataKind::Snapshot | DataKind::Directory => true,
+        DataKind::Disk => source.instance_uuid != Some(instance.uuid),
+        DataKind::Writes
+        | DataKind::Upload
+        | DataKind::Volume
+        | DataKind::Drill
+        | DataKind::Configuration
+        | DataKind::Remote
+        | DataKind::Notification => false,
+    };
+    is_saved && destination.kind == DataKind::Disk && destination.instance_uuid == Some(instance.uuid)
+}
+
+/// Names the first thing outside of its project's lists that an instance begins to use. A copy installs no OS, and brings its
+/// disks back to any pool that the instance still uses.
+fn new_use(
+    cluster: &Cluster,
+    project: &Project,
+    before: Option<&Instance>,
+    after: &Instance,
+    is_copy: bool,
+) -> Option<String> {
+    let old_nics = before.map_or(&[][..], |it| &it.nics);
+    for nic in &after.nics {
+        let is_kept = old_nics.iter().any(|old| (old.id, old.network) == (nic.id, nic.network));
+        if let Some(network) = cluster.network_of(nic)
+            && !is_kept
+            && !project.networks.contains(&network.uuid)
+        {
+            return Some(format!("network {}", network.name));
+        }
+    }
+    let old_disks = before.map_or(&[][..], |it| &it.disks);
+    for disk in after.disks.iter().filter(|disk| !project.pools.contains(&disk.volume.pool)) {
+        let is_same = |old: &Disk| old.id == disk.id || is_copy || disk.slot.is_store();
+        if !old_disks.iter().any(|old| old.volume.pool == disk.volume.pool && is_same(old)) {
+            return Some(format!("pool {}", disk.volume.pool));
+        }
+    }
+    let groups = |instance: &Instance| {
+        let nodes = instance.replicas().map(|replica| &replica.node).chain([&instance.primary]);
+        Vec::from_iter(nodes.filter_map(|node| cluster.group_of(node)))
+    };
+    let old_groups = before.map(groups).unwrap_or_default();
+    for group in groups(after) {
+        if !project.node_groups.contains(&group.uuid) && old_groups.iter().all(|old| old.uuid != group.uuid) {
+            return Some(format!("node group {}", group.name));
+        }
+    }
+    let is_new_os = !is_copy && before.is_none_or(|it| it.os != after.os);
+    (is_new_os && !project.allows_os(&after.os)).then(|| format!("OS {}", after.os))
+}
+
+/// Warns of the projects that a new default takes beyond their quotas.
+pub(super) fn quota_warnings(old: &Cluster, effects: &JobEffects) -> Vec<String> {
+    let Some(new) = &effects.after else { return Vec::new() };
+    let projects = BTreeSet::from_iter(effects.inheriting().map(|change| change.latest().project));
+    let mut warnings = Vec::new();
+    for project in projects.into_iter().filter_map(|uuid| new.project(uuid)).filter(|it| !it.quota.is_empty())
+    {
+        let (before, after) = (old.usage(project.uuid), new.usage(project.uuid));
+        for (&resource, &limit) in &project.quota {
+            if after.get(resource) > limit.max(before.get(resource)) {
+                let [used, limit] = [after.get(resource), limit].map(|amount| resource.show(amount));
+                warnings.push(format!("project {} now uses {used}, and its quota is {limit}", project.name));
+            }
+        }
+    }
+    warnings
 }
 
 /// Returns the effective parameters of a NIC that reaches its host, or a link that no network describes.

@@ -39,9 +39,13 @@ pub struct Properties {
     pub confines: bool,
     /// It takes access away, so a drained queue accepts it.
     pub revokes: bool,
+    /// A violation of the instance policy is only a warning, unless a project's member asks.
+    pub waives_policy: bool,
+    /// It records the instances that the nodes have, so no project rule or quota can refuse it.
+    pub adopts_state: bool,
 }
 
-/// How `global-pre.d` applies to an operation. `docs/hooks/writing.md` lists the exceptions.
+/// How `global-pre.d` and the directories of effects apply to an operation. `docs/hooks/writing.md` lists the exceptions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum GlobalGuard {
     #[default]

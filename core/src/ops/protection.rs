@@ -1,36 +1,24 @@
 //! Delete protection: the backend parameter `protected`.
 
-use super::{
-    DisksRecreate, InstanceRebuild, InstanceReinstall, InstanceRemove, InstanceRestore, Operation, Plan,
-    Refusal, Row, SnapshotRollback,
-};
+use super::{DataKind, EffectKind, JobEffect, JobEffects, Refusal};
 use crate::model::{Cluster, Instance};
 
-/// The operations that discard the contents of an instance's disks.
-const DESTRUCTIVE: [Row; 6] = [
-    InstanceRestore::ROW,
-    InstanceRemove::ROW,
-    InstanceReinstall::ROW,
-    InstanceRebuild::ROW,
-    SnapshotRollback::ROW,
-    DisksRecreate::ROW,
-];
+/// Refuses to delete a protected instance or the contents of its disks, even in the job that lifts the protection.
+pub(super) fn check(cluster: &Cluster, effects: &JobEffects) -> Result<(), Refusal> {
+    for effect in effects.list.iter().filter(|effect| is_deletion(effect)) {
+        if let Some(before) = effect.instance.as_ref().and_then(|it| it.before.as_ref()) {
+            refuse_protected(cluster, before)?;
+        }
+    }
+    Ok(())
+}
 
-/// Refuses to discard data of a protected instance, even in the job that lifts the protection.
-pub(super) fn check(
-    cluster: &Cluster,
-    row: &Row,
-    before: Option<&Instance>,
-    plan: &Plan,
-) -> Result<(), Refusal> {
-    let Some(before) = before else { return Ok(()) };
-    let loses_disk =
-        |after: &Instance| before.disks.iter().any(|disk| after.disks.iter().all(|it| it.id != disk.id));
-    // The restore of a lost instance finds its volumes absent, and so has none to delete.
-    let replaces_nothing = row.op_id == InstanceRestore::ROW.op_id && plan.cleanups.is_empty();
-    let is_destructive = DESTRUCTIVE.iter().any(|it| it.op_id == row.op_id) && !replaces_nothing;
-    let discards = is_destructive || plan.claim().is_some_and(loses_disk);
-    if discards { refuse_protected(cluster, before) } else { Ok(()) }
+/// Snapshots and backups are not protected, and neither are the writes that an emergency failover gives up.
+fn is_deletion(effect: &JobEffect) -> bool {
+    // An instance with disks that is removed without them has only gone elsewhere, such as back to Ganeti.
+    let is_diskless = effect.instance.as_ref().is_some_and(|it| it.latest().disks.is_empty());
+    let is_disk = effect.source.as_ref().is_some_and(|data| data.kind == DataKind::Disk);
+    (effect.kind == EffectKind::Remove && is_diskless) || (effect.kind == EffectKind::DestroyData && is_disk)
 }
 
 pub(super) fn refuse_protected(cluster: &Cluster, before: &Instance) -> Result<(), Refusal> {

@@ -1,6 +1,6 @@
 //! The rule that no plan acts on an instance of a restored configuration before the nodes have confirmed it.
 
-use super::{Op, Plan, Refusal, lookup, prepare::target_instance};
+use super::{Op, Plan, Refusal, lookup, plan_rules::target_instance};
 use crate::{
     edit::Edit,
     locks::{LockName, Locks},

@@ -6,9 +6,9 @@ use crate::{
     access::Caller,
     hooks::{DRILL_DIRECTORY, Env, HookPhase, HooksVersion, PLACE_DIRECTORY, ROLL_DIRECTORY},
     ops::{
-        ADDRESS_VARIABLES, AFTER_VARIABLES, CONSOLE_PREFIX, CONSOLE_VARIABLES, EVENT_POINTS, GLOBAL_PREFIX,
-        PLACE_VARIABLES, SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, console_env, event_env,
-        examples, sync_env,
+        ADDRESS_VARIABLES, AFTER_VARIABLES, CONSOLE_PREFIX, CONSOLE_VARIABLES, EVENT_POINTS, EffectKind,
+        GLOBAL_PREFIX, PLACE_VARIABLES, SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points,
+        console_env, event_env, examples, sync_env,
     },
 };
 
@@ -16,6 +16,8 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PointKind {
     Global,
+    /// Every job with one kind of effect.
+    Effect,
     /// Something that is no operation.
     Event,
     /// Another set of the cluster's own hooks.
@@ -82,6 +84,18 @@ fn global(phase: HookPhase) -> PointHooks {
         when: when.to_owned(),
         variables: after.chain(COMMON).filter(|(name, ..)| *name != crate::hooks::DELAY_VARIABLE).collect(),
     }
+}
+
+fn effect(kind: EffectKind, phase: HookPhase) -> PointHooks {
+    let when = match phase {
+        HookPhase::Pre => {
+            format!("before a job that {}, on the master; an error denies the operation", kind.meaning())
+        }
+        HookPhase::Post | HookPhase::Failed => {
+            format!("after a job that {}, on the master; only if the job has committed", kind.meaning())
+        }
+    };
+    PointHooks { directory: phase.directory(kind.prefix()), kind: PointKind::Effect, when, ..global(phase) }
 }
 
 fn place() -> PointHooks {
@@ -194,6 +208,11 @@ pub fn points(version: HooksVersion) -> Vec<PointHooks> {
         .chain(events)
         .chain(address)
         .chain([sync, place(), roll(), drill(), console()])
+        .chain(
+            EffectKind::ALL
+                .into_iter()
+                .flat_map(|kind| [HookPhase::Pre, HookPhase::Post].map(|phase| effect(kind, phase))),
+        )
         .collect()
 }
 
@@ -209,7 +228,7 @@ impl PointHooks {
         let restated = name.strip_prefix("POST_").filter(|_| self.phase == HookPhase::Post);
         let restates = |name| reference.version == HooksVersion::V2 && !reference.setters(name).is_empty();
         let is_listed = self.variables.iter().any(|(own, ..)| *own == name);
-        self.kind == PointKind::Global
+        matches!(self.kind, PointKind::Global | PointKind::Effect)
             && !is_listed
             && (!reference.setters(name).is_empty() || restated.is_some_and(restates))
     }

@@ -41,7 +41,7 @@ fn title(row: &Row, phase: HookPhase) -> String {
 fn when(point: &PointHooks) -> String {
     let when = point.when.split(';').next().unwrap_or_default();
     let when = when.strip_prefix("on the master, ").unwrap_or(when);
-    let parts = if point.kind == PointKind::Global { 1 } else { 2 };
+    let parts = if matches!(point.kind, PointKind::Global | PointKind::Effect) { 1 } else { 2 };
     when.split(", ").take(parts).collect::<Vec<_>>().join(", ")
 }
 

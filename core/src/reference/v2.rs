@@ -3,7 +3,7 @@
 /// What variables are; `n` counts from 0.
 pub(super) const MEANINGS: &[(&str, &str)] = &[
     ("ABSOLUTE", "True if AMOUNT is the new size, False if it is added to the current one"),
-    ("ADD_MODE", "create, import or clone"),
+    ("ADD_MODE", "create, import (from a backup or an OVF package) or clone"),
     ("ALLOW_RUNTIME_CHANGES", "False: a guest's memory is not changed for a migration"),
     ("AMOUNT", "MiB by which, or to which, the disk grows"),
     ("CLUSTER_TAGS", "the cluster's tags, separated by spaces"),
@@ -103,7 +103,10 @@ pub(super) const MEANINGS: &[(&str, &str)] = &[
     ("REMOVE_INSTANCE", "False: an export does not remove the instance"),
     ("RUNTIME_MEMORY", "the MiB of --runtime-memory, or empty"),
     ("SHUTDOWN_TIMEOUT", "seconds that the guest has to shut down"),
-    ("SRC_IMAGE", "for an import: the disk image files in the export, separated by spaces"),
+    (
+        "SRC_IMAGE",
+        "for an import: the disk image files in the export, separated by spaces; empty for an OVF package",
+    ),
     ("SRC_IMAGES", "the same as SRC_IMAGE"),
     ("TARGET_NODE", "the primary node after the operation"),
     ("TIMEOUT", "seconds that the guest has to shut down"),

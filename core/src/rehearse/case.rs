@@ -9,7 +9,7 @@ use crate::{
     engine::Job,
     hooks::{Env, HookPhase, HookPolicy, NodeReport, ScriptOutcome},
     names::NodeName,
-    ops::GLOBAL_PREFIX,
+    ops::{EffectKind, GLOBAL_PREFIX},
 };
 
 /// Cases as exported by `gnt-hooks cases`.
@@ -50,11 +50,11 @@ pub fn cases_of(job: &Job) -> Vec<HookCase> {
     let master = prepared.env_in(HookPhase::Pre).get("MASTER").and_then(|name| NodeName::parse(name).ok());
     let Some(master) = master else { return Vec::new() };
     let own = prepared.hook_prefix.as_deref();
-    let directories = own.into_iter().chain([GLOBAL_PREFIX]).flat_map(|prefix| {
+    let directories = own.into_iter().flat_map(|prefix| {
         [HookPhase::Pre, HookPhase::Post, HookPhase::Failed].map(|phase| phase.directory(prefix))
     });
     // A directory that had no part in the job has no environment.
-    let cases = directories.filter_map(|directory| {
+    let cases = directories.chain(job.master_directories()).filter_map(|directory| {
         let run = job.rerun(&directory, &master).ok()?;
         let reports = match run.phase {
             HookPhase::Pre => [&*job.pre, &[]],
@@ -83,9 +83,10 @@ pub fn cases_of(job: &Job) -> Vec<HookCase> {
     cases.collect()
 }
 
-/// What the scripts of a directory answered. Those of the global one have its name before theirs.
+/// What the scripts of a directory answered. Those of a global or effect directory have its name before theirs.
 fn answers_in(report: &NodeReport, directory: &str) -> BTreeMap<String, ScriptOutcome> {
-    let is_global = directory.starts_with(GLOBAL_PREFIX);
+    let prefix = HookPhase::of_directory(directory).map_or("", |(prefix, _)| prefix);
+    let is_global = prefix == GLOBAL_PREFIX || EffectKind::of_prefix(prefix).is_some();
     let answers = report.scripts().iter().filter_map(|script| {
         let name = match script.name.split_once('/') {
             Some((of, name)) => (of == directory).then_some(name),

@@ -10,7 +10,7 @@ use muster_core::{
     edit::ConfigPart,
     engine::{
         Admitted, CallStep, Changes, Effect, Engine, FollowUps, HooksCall, INTERRUPTIONS_MAX, Input, Job,
-        JobPhase, Level, LogEntry, Now, Outcome, Output, Stored, Submission,
+        JobPhase, Level, LogEntry, MASTER_USER, Now, Outcome, Output, Priority, Stored, Submission,
     },
     hooks::{HookPhase, NodeReport},
     model::Cluster,
@@ -108,6 +108,10 @@ pub(crate) struct Faults {
     pub(crate) hooks: BTreeMap<(NodeName, HookPhase), HookFault>,
     /// A script in `global-pre.d` denies.
     pub(crate) global_denies: bool,
+    /// The master's host has scripts in the global directory and in those of all effects.
+    pub(crate) has_guards: bool,
+    /// The job is a repair that the master has submitted.
+    pub(crate) is_repair: bool,
     /// The node that a script in `instance-place.d` rules out.
     pub(crate) vetoed: Option<NodeName>,
     /// By the call id's step, for example `0`, `undo-0`, `clean-0`; first attempts only.
@@ -218,12 +222,15 @@ impl Drive {
     }
 
     pub(crate) fn submit(&mut self, id: u64, op: Op, context: SubmitContext) {
-        let submission = Submission {
+        let mut submission = Submission {
             reason: "law".to_owned(),
             dry_run: self.faults.dry_run,
             context,
             ..Submission::example(id, op)
         };
+        if self.faults.is_repair {
+            (submission.user, submission.priority) = (MASTER_USER.to_owned(), Priority::FIRST);
+        }
         self.handle(Input::Submit(Box::new(submission)));
     }
 

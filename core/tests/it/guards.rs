@@ -120,3 +120,23 @@ fn p4_no_job_and_no_child_job_puts_an_instance_on_a_vetoed_node() {
         assert!(stopped.contains(op_id), "no example of {op_id} moves an instance: {stopped:?}");
     }
 }
+
+#[test]
+fn r14_guards_that_cannot_run_deny_every_change_but_no_repair() {
+    let mut repairs = 0;
+    for case in cases().into_iter().filter(|case| case.cluster.is_some()) {
+        let run = |has_guards, is_repair| {
+            Drive::run(&case, Faults { has_guards, is_repair, ..silent([&case.local]) })
+        };
+        let (unguarded, guarded) = (run(false, false), run(true, false));
+        if unguarded.prepared().effects.changes_nothing || UNGUARDED.contains(&case.op.row().op_id) {
+            assert_eq!(guarded.outcome(), unguarded.outcome(), "{}", case.name);
+        } else {
+            assert!(is_denied(&guarded), "{}", case.name);
+        }
+        let repair = run(true, true);
+        assert_eq!(repair.outcome(), run(false, true).outcome(), "{}", case.name);
+        repairs += u32::from(is_denied(&guarded) && *repair.outcome() == Outcome::Success);
+    }
+    assert!(repairs > 0);
+}

@@ -173,7 +173,7 @@ fn m9_the_new_masters_node_is_asked_in_place_of_the_old_ones() {
 fn m9_r5_a_job_fails_where_the_new_masters_own_node_is_silent() {
     let mut after = removal().succeeded_by("node2");
     let id = call_on(&after, "node2").expect("the guard is asked").id;
-    let why = NotReached { reason: "connection refused".to_owned() };
+    let why = NotReached::new("connection refused".to_owned());
     let answer = NodeAnswer::NotReached { why, partial: HookResult::default() };
     after.handle(Input::HooksAnswered(id, NodeReport { node: node("node2"), answer, duration_ms: 1 }));
     let (kind, message) = after.error(1);

@@ -1,25 +1,33 @@
 //! `ListHooks`: this node's hook directories, with the scripts that would run and any problems.
 
+use muster_core::hooks::HooksVersion;
 use muster_host::{
     error_chain,
-    hook_scripts::{CarriageReturn, carriage_returns},
+    hook_scripts::{CarriageReturn, carriage_returns, guards_of_other_version},
 };
 use muster_proto::v1;
 
 use crate::{HookRunner, ListedDirectory, ListedScript, hookset::HookSets};
 
-/// Most scripts with a carriage return that are reported.
-const CARRIAGE_RETURNS_MAX: usize = 100;
+/// Most scripts that are reported for one kind of fault.
+const FINDINGS_MAX: usize = 100;
 
 /// Builds the response, without `data_dir`. Blocks.
-pub(super) fn list(runner: &HookRunner, sets: &HookSets) -> v1::ListHooksResponse {
+pub(super) fn list(
+    runner: &HookRunner,
+    sets: &HookSets,
+    version: Option<HooksVersion>,
+) -> v1::ListHooksResponse {
     let (directories, failure) = match runner.list() {
         Ok(directories) => (directories, None),
         Err(error) => (Vec::new(), Some(error_chain(&error))),
     };
     let set = sets.current().ok().flatten();
-    let found =
-        carriage_returns(runner.hooks_dir(), set.as_ref().map(|set| set.path.as_path()), &directories);
+    let set_dir = set.as_ref().map(|set| set.path.as_path());
+    let found = carriage_returns(runner.hooks_dir(), set_dir, &directories);
+    let misled =
+        version.map(|version| guards_of_other_version(runner.hooks_dir(), set_dir, &directories, version));
+    let misled = misled.into_iter().flatten().take(FINDINGS_MAX);
     let to_wire =
         |CarriageReturn { path, line, from_cluster }| v1::CarriageReturn { path, line, from_cluster };
     v1::ListHooksResponse {
@@ -29,7 +37,10 @@ pub(super) fn list(runner: &HookRunner, sets: &HookSets) -> v1::ListHooksRespons
         data_dir: None,
         set_dir: set.as_ref().map(|set| set.path.display().to_string()),
         set_digest: set.map(|set| set.digest.to_string()),
-        carriage_returns: found.into_iter().take(CARRIAGE_RETURNS_MAX).map(to_wire).collect(),
+        carriage_returns: found.into_iter().take(FINDINGS_MAX).map(to_wire).collect(),
+        other_version_reads: misled
+            .map(|(path, variables)| v1::OtherVersionReads { path, variables })
+            .collect(),
     }
 }
 

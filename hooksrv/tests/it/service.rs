@@ -183,7 +183,7 @@ async fn e3_d1_what_is_no_call_is_refused() {
 async fn x8_hooks_are_listed_with_their_limits() {
     let daemon = Daemon::start().await;
     daemon.script("node-add-post.d", "10-x", "# HOOK_KILL_TIMEOUT = 7 s");
-    let request = v1::ListHooksRequest { context: context(1, 1) };
+    let request = v1::ListHooksRequest { context: context(1, 1), hooks_version: None };
     let listing = daemon.hooks_client().await.list_hooks(request).await.unwrap().into_inner();
     assert_eq!(listing.hooks_dir, daemon.config.hooks_dir.display().to_string());
     assert_eq!(listing.directories[0].name, "node-add-post.d");

@@ -96,8 +96,19 @@ impl NodeClient {
     /// # Errors
     /// When the node is not reached or refuses.
     pub async fn list_hooks(&self) -> Result<v1::ListHooksResponse, CallError> {
+        self.inspect_hooks(None).await
+    }
+
+    /// The same. With an interface version, the node also reports the guards that were written for the other one.
+    ///
+    /// # Errors
+    /// When the node is not reached or refuses.
+    pub async fn inspect_hooks(
+        &self,
+        hooks_version: Option<u32>,
+    ) -> Result<v1::ListHooksResponse, CallError> {
         let answer = self.unary(|link, context| async move {
-            link.hooks().list_hooks(v1::ListHooksRequest { context: Some(context) }).await
+            link.hooks().list_hooks(v1::ListHooksRequest { context: Some(context), hooks_version }).await
         });
         answer.await
     }

@@ -12,6 +12,7 @@ use muster_core::{
         Env, ExitCodes, HookPhase, HookPolicy, HookResult, NodeAnswer, NodeOutput, NodeReport, NotReached,
         OnError, OnTimeout, SCRIPTS_MAX, ScriptResult, VARIABLE_PREFIX,
     },
+    ops::EffectKind,
 };
 use muster_proto::{
     convert::hooks::HookWireError,
@@ -63,6 +64,10 @@ fn wire_env(env: &Env) -> Vec<v1::EnvVariable> {
     env.iter().map(variable).collect()
 }
 
+fn wire_effect((kind, policy): &(EffectKind, HookPolicy)) -> v1::EffectRun {
+    v1::EffectRun { prefix: kind.prefix().to_owned(), policy: Some(policy.clone().into()) }
+}
+
 fn wire_name(name: &str) -> String {
     format!("{VARIABLE_PREFIX}{name}")
 }
@@ -102,6 +107,7 @@ impl RunHooks {
             phase: v1::HookPhase::from(global.phase).into(),
             env: wire_env(&global.env),
             policy: Some(global.policy.clone().into()),
+            effects: global.effects.iter().map(wire_effect).collect(),
         });
         let files = self.files.iter().map(|(variable, content)| v1::HookFile {
             variable: wire_name(variable),
@@ -136,9 +142,13 @@ impl Collected<'_> {
         if self.scripts.iter().any(|known| known.name == script.name) {
             return Ok(());
         }
-        // The limit is for each directory, and scripts of the global one are named with it.
-        let is_global = |script: &ScriptResult| script.name.contains('/');
-        let same_directory = self.scripts.iter().filter(|known| is_global(known) == is_global(&script));
+        // The limit is for each directory. Any that is not an effect's counts as the global one, which bounds their number.
+        let directory = |script: &ScriptResult| {
+            let effect = |name| EffectKind::of_prefix(HookPhase::of_directory(name)?.0);
+            script.directory().map(effect)
+        };
+        let own = directory(&script);
+        let same_directory = self.scripts.iter().filter(|known| directory(known) == own);
         if same_directory.count() >= SCRIPTS_MAX {
             let text =
                 format!("the node ran more than {SCRIPTS_MAX} scripts, the limit for one hook directory");
@@ -190,14 +200,11 @@ impl NodeClient {
             Err(CallError::NotReached(reason)) => {
                 let partial = received(None);
                 let reason = format!("{reason}{}", self.missed_guards(run, &partial));
-                NodeAnswer::NotReached { why: NotReached { reason }, partial }
+                NodeAnswer::NotReached { why: NotReached::new(reason), partial }
             }
             // It may take the call after an upgrade, from the next master, or when its disk has room (hook rule B1).
             Err(error) if run.policy.redeliver && !collected.is_taken && may_pass(&error) => {
-                NodeAnswer::NotReached {
-                    why: NotReached { reason: error.to_string() },
-                    partial: received(None),
-                }
+                NodeAnswer::NotReached { why: NotReached::new(error.to_string()), partial: received(None) }
             }
             Err(CallError::Refused { message, .. } | CallError::Incompatible(message)) => {
                 NodeAnswer::Answered(received(Some(message)))

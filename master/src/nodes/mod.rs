@@ -36,6 +36,7 @@ pub(crate) mod inactive_scripts;
 mod limits;
 mod link;
 pub(crate) mod load;
+mod local_guards;
 mod paced_channel;
 mod phase_timeout;
 mod pools;

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use muster_core::{
+    engine::GlobalRun,
     hooks::{HookPolicy, OwnLimits, SCRIPTS_MAX},
-    ops::GLOBAL_PREFIX,
 };
 use muster_proto::v1;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -45,8 +45,7 @@ impl RunHooks {
     /// How long its scripts may take, one after the other, each with some room: one that is killed has 2 s to end before.
     fn limit(&self, listed: &v1::ListHooksResponse, room: Duration) -> Duration {
         let own = (!self.prefix.is_empty()).then(|| (self.phase.directory(&self.prefix), &self.policy));
-        let global = self.global.as_ref();
-        let global = global.map(|global| (global.phase.directory(GLOBAL_PREFIX), &global.policy));
+        let global = self.global.iter().flat_map(GlobalRun::directories);
         own.into_iter().chain(global).map(|(name, policy)| directory_limit(&name, policy, listed, room)).sum()
     }
 }

@@ -221,17 +221,21 @@ impl NodeRegistry {
         on_news: Option<&OnHookUpdate>,
     ) -> NodeReport {
         let start = Instant::now();
-        match self.node(node) {
+        let mut report = match self.node(node) {
             Ok(client) => client.run_hooks(run, on_news).await,
             Err(error) => NodeReport {
                 node: node.clone(),
                 answer: NodeAnswer::NotReached {
-                    why: NotReached { reason: error.to_string() },
+                    why: NotReached::new(error.to_string()),
                     partial: HookResult::default(),
                 },
                 duration_ms: u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX),
             },
+        };
+        if *node == self.inner.shared.settings.local {
+            self.note_skipped_guards(run, &mut report).await;
         }
+        report
     }
 
     /// Has a node carry out a call; see [`NodeClient::execute`].

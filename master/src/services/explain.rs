@@ -97,7 +97,7 @@ pub(super) async fn explain(
     candidate_only(&op, cluster).map_err(refused)?;
     let found = explained(question).map_err(refused)?;
     let listings = listings(handle, cluster, &found, &local).await;
-    answer.prefix = prefix.map(str::to_owned);
+    (answer.prefix, answer.effects) = (prefix.map(str::to_owned), found.prepared.effects.lines.clone());
     answer.placeholders = found.placeholders.iter().map(|name| format!("{VARIABLE_PREFIX}{name}")).collect();
     let phases = [HookPhase::Pre, HookPhase::Post].into_iter().filter(|phase| row.runs_in(version, *phase));
     let phases = phases.filter_map(|phase| Some(explained_phase(phase, prefix?, &found, &listings)));
@@ -168,27 +168,29 @@ async fn listings(
     futures::future::join_all(asked).await.into_iter().collect()
 }
 
-/// Adds what the global directories would run, where they have anything or nobody knows.
+/// Adds the global directories and those of the effects, if they have entries. The global ones also say that nobody knows.
 fn add_global(phases: &mut Vec<v1::ExplainedPhase>, own: &v1::NodeHooks, found: &Explanation) {
-    for phase in [HookPhase::Pre, HookPhase::Post] {
-        let directory = phase.directory(GLOBAL_PREFIX);
-        let mut env = env_of(phase, found, phase == HookPhase::Post).set("HOOKS_PATH", GLOBAL_PREFIX);
+    let explained = |phase: HookPhase, prefix: &str| {
+        let directory = phase.directory(prefix);
+        let mut env = env_of(phase, found, phase == HookPhase::Post).set("HOOKS_PATH", prefix);
         if phase == HookPhase::Post {
             // It runs however the job ended; of a failed one it is told the error too.
             env = env.set("POST_STATUS", AFTER_PLACEHOLDER);
         }
         let node = explained_node(own, &directory, &env);
-        let is_known = node.not_reached.is_none() && node.failure.is_none();
-        if is_known && node.scripts.is_empty() && node.skipped.is_empty() {
-            continue;
-        }
-        let phase_wire = v1::HookPhase::from(phase).into();
-        let explained = v1::ExplainedPhase { phase: phase_wire, directory, nodes: vec![node] };
-        match phase {
-            HookPhase::Pre => phases.insert(0, explained),
-            HookPhase::Post | HookPhase::Failed => phases.push(explained),
-        }
-    }
+        let is_unknown = prefix == GLOBAL_PREFIX && node.not_reached.is_some();
+        let is_shown =
+            is_unknown || node.failure.is_some() || !node.scripts.is_empty() || !node.skipped.is_empty();
+        is_shown.then(|| v1::ExplainedPhase {
+            phase: v1::HookPhase::from(phase).into(),
+            directory,
+            nodes: vec![node],
+        })
+    };
+    let effects = &found.prepared.effects;
+    phases.splice(0..0, effects.master_prefixes().filter_map(|prefix| explained(HookPhase::Pre, prefix)));
+    let after = effects.kinds.iter().map(|kind| kind.prefix()).chain([GLOBAL_PREFIX]);
+    phases.extend(after.filter_map(|prefix| explained(HookPhase::Post, prefix)));
 }
 
 /// A phase's environment; what only the job knows when it is done has a placeholder.

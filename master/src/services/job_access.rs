@@ -60,7 +60,8 @@ pub(super) fn concealed(call: &Call, mut job: v1::Job) -> v1::Job {
     let messages = messages
         .chain(job.error.iter_mut().map(|it| &mut it.message))
         .chain(job.env.get_mut("GANETI_JOB_REASON"));
-    let messages = messages.chain(job.failed_undos.iter_mut().map(|it| &mut it.error));
+    let messages =
+        messages.chain(job.failed_undos.iter_mut().map(|it| &mut it.error)).chain(&mut job.effects);
     call.conceal(target, messages.chain(job.log.iter_mut().map(|it| &mut it.text)));
     job
 }

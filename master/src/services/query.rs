@@ -422,10 +422,11 @@ pub(crate) fn millis(duration: std::time::Duration) -> u64 {
 pub(crate) async fn node_hooks(handle: &ClusterHandle, node: &Node) -> v1::NodeHooks {
     let mut hooks =
         v1::NodeHooks { node: node.name.to_string(), hooks: None, not_reached: None, unused: Vec::new() };
-    match handle.nodes.ask(node, async |client: NodeClient| client.list_hooks().await).await {
+    let policy = handle.view.cluster().map(|cluster| cluster.hooks.clone()).unwrap_or_default();
+    let version = Some(muster_proto::convert::hooks::version_to_wire(policy.version));
+    match handle.nodes.ask(node, async |client: NodeClient| client.inspect_hooks(version).await).await {
         Err(why) => hooks.not_reached = Some(why),
         Ok(list) => {
-            let policy = handle.view.cluster().map(|cluster| cluster.hooks.clone()).unwrap_or_default();
             hooks.unused = unused_directories(&list, policy.version);
             hooks.hooks = Some(explain::with_limits(list, &policy));
         }

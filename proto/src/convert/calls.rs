@@ -240,8 +240,7 @@ mod tests {
         for (cluster, context, op) in all_examples() {
             let local =
                 if let Op::MasterFailover(op) = &op { op.new_master.clone() } else { cluster.master.clone() };
-            let job =
-                JobFacts { id: 1, user: "root", reason: "", dry_run: false, caller: None, project: None };
+            let job = JobFacts::example(1);
             let plan = op
                 .prepare(
                     CheckInput {

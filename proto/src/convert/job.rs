@@ -342,6 +342,7 @@ pub fn job_whole(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluste
         post_nodes: prepared.map(|prepared| names(&prepared.nodes.post)).unwrap_or_default(),
         operation: Some(job.submission.op.redacted().into()),
         parameters: parameters(&job.submission.op.redacted()),
+        effects: prepared.map(|prepared| prepared.effects.lines.clone()).unwrap_or_default(),
         ..job_brief(job, reason, cluster)
     }
 }
@@ -399,7 +400,7 @@ mod tests {
                 };
                 NodeAnswer::Answered(HookResult { scripts: vec![script], ..HookResult::default() })
             } else {
-                let why = NotReached { reason: "connection refused".to_owned() };
+                let why = NotReached::new("connection refused".to_owned());
                 NodeAnswer::NotReached { why, partial: HookResult::default() }
             };
             let report = NodeReport { node: call.node.clone(), answer, duration_ms: 2 };

@@ -132,7 +132,7 @@ new_fields! {
     InstanceReinstall { os_params, force_variant, os_params_private, os_params_secret, cloud_init }
     InstanceRemove { shutdown_timeout_s }
     InstanceShutdown { force }
-    InstanceStart { hv_params, be_params, restart_generation }
+    InstanceStart { hv_params, be_params, restart_generation, ignore_ipolicy }
     NetworkAdd { dns }
     NetworkConnect { vlan }
     NetworkModify { dns }

@@ -20,10 +20,7 @@ fn commit(slot: &mut Option<Cluster>, op: impl Into<Op>) {
     let op = op.into();
     let stored = serde_json::to_string(&op).expect("a job can be stored");
     assert_eq!(serde_json::from_str::<Op>(&stored).expect("and read back"), op);
-    if let Ok(prepared) = op.prepare(
-        given,
-        &JobFacts { id: 1, user: "root", reason: "", dry_run: false, caller: None, project: None },
-    ) {
+    if let Ok(prepared) = op.prepare(given, &JobFacts::example(1)) {
         prepared.plan.edits.into_iter().for_each(|edit| edit.apply(slot));
     }
 }

@@ -80,6 +80,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         phase: v1::HookPhase::Pre.into(),
         prefix: "instance-start".to_owned(),
         global: Some(v1::GlobalRun {
+            effects: vec![v1::EffectRun { prefix: "effect-start".to_owned(), policy: None }],
             phase: v1::HookPhase::Pre.into(),
             env: vec![env.clone()],
             policy: None,

@@ -59,7 +59,7 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
             ..Default::default()
         }
     );
-    ask!("HookService/ListHooks", v1::ListHooksRequest { context: context.clone() });
+    ask!("HookService/ListHooks", v1::ListHooksRequest { context: context.clone(), hooks_version: None });
     let disk = v1::DiskCreate {
         disk_uuid: DISK.to_owned(),
         size_mib: 1,
@@ -212,7 +212,7 @@ fn a_master_of_the_past_of_the_future_or_of_another_cluster_changes_nothing_on_a
 
     // With the right context it is heard: it was the context.
     let context = v1::CallContext { cluster_uuid: own, epoch, serial: 1, master: String::new() };
-    let list = v1::ListHooksRequest { context: Some(context) };
+    let list = v1::ListHooksRequest { context: Some(context), hooks_version: None };
     let answer = doors.wait(call(&channel, "/muster.v1.HookService/ListHooks", list));
     assert_eq!(outcome_of(&answer), "answered");
 }

@@ -140,6 +140,12 @@ impl Case<'_> {
             env.retain(|name, _| !name.starts_with("GANETI_CALLER_"));
             let project = if self.row.object == "INSTANCE" { "default" } else { "" };
             assert_eq!(env.remove("GANETI_PROJECT").unwrap(), project);
+            // `core/tests/it/effects.rs` checks which effects they are.
+            assert_ne!(env.remove("GANETI_EFFECTS").unwrap(), "");
+            assert_eq!(
+                ["GANETI_REPAIR", "GANETI_CHANGES_NOTHING"].map(|name| env.remove(name).unwrap()),
+                ["False"; 2]
+            );
             let file = env.remove("GANETI_OPERATION_PATH").unwrap();
             assert!(file.contains(&format!("/{node}/state/node/runs/{job_id}-")), "{file}");
             if self.row.object == "NODE" {

@@ -87,7 +87,8 @@ fn e1_what_is_documented_is_what_is_exported_in_both_versions_and_phases() {
 #[test]
 fn what_is_documented_of_other_points_is_what_their_environments_have() {
     let document = documented();
-    let directories: BTreeSet<String> = point_directories(HooksVersion::V2).collect();
+    let directories: BTreeSet<String> =
+        point_directories(HooksVersion::V2).filter(|it| !it.starts_with("effect-")).collect();
     assert_eq!(document.points.keys().cloned().collect::<BTreeSet<_>>(), directories);
     let cluster = examples::cluster();
     let own = |names: &[(&str, &str)]| names.iter().fold(Env::new(), |env, (name, _)| env.set(name, ""));

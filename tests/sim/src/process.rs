@@ -221,7 +221,7 @@ impl Process {
         match task.work {
             Work::Hooks(call) => {
                 context.witness.unreached.insert(place_of(&call, task.node));
-                let why = NotReached { reason: why.to_owned() };
+                let why = NotReached::new(why.to_owned());
                 let answer = NodeAnswer::NotReached { why, partial: HookResult::default() };
                 self.hooks_answered(&call, answer, context);
             }
@@ -249,7 +249,7 @@ impl Process {
                 if call.policy.redeliver && !reason.contains("withdrawn") =>
             {
                 let answer =
-                    NodeAnswer::NotReached { why: NotReached { reason }, partial: HookResult::default() };
+                    NodeAnswer::NotReached { why: NotReached::new(reason), partial: HookResult::default() };
                 self.hooks_answered(&call, answer, context);
             }
             (Work::Hooks(call), Answer::Refused(why)) => {

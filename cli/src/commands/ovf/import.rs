@@ -48,7 +48,12 @@ pub(in crate::commands) async fn run(connection: &ConnectionFlags, given: OvfImp
     summary::lines(&blank, &plan).iter().for_each(|line| note(line));
     if flags.dry_run {
         note("a dry run does not read the contents of the disks");
-        return operation::run(&import.master, blank, flags).await;
+        return operation::run(
+            &import.master,
+            muster_core::ops::InstanceAdd { awaits_uploads: true, ..blank },
+            flags,
+        )
+        .await;
     }
     let id = import.submit(&plan, files).await?;
     operation::report(&import.master, vec![id], false, None, flags).await?;
@@ -131,7 +136,9 @@ impl Import<'_> {
         if !flags.depend.is_empty() {
             return Ok(());
         }
-        let id = operation::submit(&self.master, creation(plan), &flags).await?;
+        let mut blank = plan.clone();
+        blank.instance.get_or_insert_default().awaits_uploads = true;
+        let id = operation::submit(&self.master, creation(&blank), &flags).await?;
         note(&format!("checking the instance with a dry run, job {id}"));
         // The real job repeats the warnings.
         let job = follow(&self.master, id, Detail::Brief, None, |_| Ok(())).await?;

@@ -157,7 +157,7 @@ struct ConnectionObject<'a> {
     vlan: &'a str,
 }
 
-fn cluster_object(cluster: &Cluster) -> Object<'_> {
+pub(super) fn cluster_object(cluster: &Cluster) -> Object<'_> {
     let fields = Fields::Cluster {
         master: &cluster.master,
         master_ip: cluster.master_address.as_ref().map(|address| address.ip.ip()),
@@ -180,7 +180,7 @@ fn node_object<'a>(cluster: &'a Cluster, node: &'a Node) -> Object<'a> {
     Object { name: node.name.as_str(), uuid: node.uuid, tags: &node.tags, fields }
 }
 
-fn instance_object<'a>(cluster: &'a Cluster, instance: &'a Instance) -> Object<'a> {
+pub(super) fn instance_object<'a>(cluster: &'a Cluster, instance: &'a Instance) -> Object<'a> {
     let disk = |disk: &'a Disk| DiskObject {
         uuid: disk.id,
         name: disk.name.as_ref(),

@@ -25,8 +25,10 @@ pub use self::{allocator::AllocatorCall, query::PlaceQuery, retry::DENIALS_MAX};
 use super::{CallId, CallStep, Effect, Engine, Job, JobPhase, Now, Outcome, Stage};
 use crate::{
     hooks::Env,
+    model::Instance,
     names::NodeName,
-    ops::{OpenRoles, Prepared, Refusal, Survey, job_env},
+    ops::{OpenRoles, Plan, Prepared, Refusal, Survey, job_env},
+    tags::Tag,
 };
 
 /// The record of a job's placement.
@@ -96,6 +98,15 @@ impl Job {
     }
 }
 
+/// Gives the temporary instance of a drill the name and the tags of the instance whose data it holds.
+fn as_original(mut instance: Instance, plan: &Plan) -> Instance {
+    if let Some(origin) = plan.origin.as_ref().filter(|_| plan.has_temporary_instance()) {
+        instance.name = origin.instance.clone().unwrap_or(instance.name);
+        instance.tags = origin.tags.iter().filter_map(|tag| Tag::parse(tag).ok()).collect();
+    }
+    instance
+}
+
 impl Engine {
     /// Starts a job that has its locks: with the placement scripts if an instance gets a new node, and else with its pre hooks.
     pub(super) fn place(&mut self, id: u64, now: Now) -> Result<(), Refusal> {
@@ -105,7 +116,7 @@ impl Engine {
             let prepared = self.prepare(id)?;
             return match self.arrivals(id, &prepared) {
                 Some((instance, roles, nodes)) => {
-                    self.ask_scripts(id, &instance, roles, nodes, now);
+                    self.ask_scripts(id, &as_original(instance, &prepared.plan), roles, nodes, now);
                     Ok(())
                 }
                 None => self.start_round(id, prepared, now),

@@ -101,8 +101,7 @@ impl Engine {
         let job = self.job_mut(id);
         let (prepared, _) = job.work();
         let directory = HookPhase::Failed.directory(prepared.hook_prefix.as_deref().unwrap_or_default());
-        let lines =
-            fold_post(&Rules::new(&prepared.policy, &directory, &directory), &job.silent_nodes(), reports);
+        let lines = fold_post(&Rules::new(&prepared.policy, &directory), &job.silent_nodes(), reports);
         for (_, text) in lines.into_iter().filter(|(class, _)| *class != Class::Success) {
             job.log(now.wall_ms, Level::Warning, LogEntry::Text(text));
         }

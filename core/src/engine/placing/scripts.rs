@@ -9,8 +9,8 @@ use crate::{
         PRE_ATTEMPTS_MAX, Stage,
     },
     hooks::{
-        Env, HookPhase, NodeAnswer, NodeReport, PLACE_DIRECTORY, PLACE_PREFIX, Rules, ScriptResult, fold_pre,
-        limit_output,
+        Env, Guards, HookPhase, NodeAnswer, NodeReport, PLACE_DIRECTORY, PLACE_PREFIX, Rules, ScriptResult,
+        fold_pre, limit_output,
     },
     model::{Cluster, Instance},
     names::NodeName,
@@ -142,10 +142,14 @@ impl Engine {
         vetoes.retain(|node, _| candidates.contains(node));
         // The master's node must answer only where it must for the operation's own hooks.
         let rules = match job.submission.op.row().prefix_in(prepared.policy.version) {
-            Some(_) => Rules::new(&prepared.policy, PLACE_DIRECTORY, PLACE_DIRECTORY),
+            Some(_) => Rules::new(&prepared.policy, PLACE_DIRECTORY),
             None => Rules::global_alone(&prepared.policy, PLACE_DIRECTORY),
         };
-        let rules = rules.with_guard(&prepared.policy, PLACE_DIRECTORY, &self.local);
+        let rules = rules.with_guards(Guards {
+            node: self.local.clone(),
+            directories: vec![PLACE_DIRECTORY.to_owned()],
+            is_exempt: job.submission.is_repair(),
+        });
         limit_output(&prepared.policy, &mut reports);
         let verdict = fold_pre(&rules, &self.local, &reports);
         let error = |kind, message| Outcome::Error(JobError::new(kind, message));

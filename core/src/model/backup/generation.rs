@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
+    access::Caller,
     hooks::timestamp,
     model::{Consistency, Export},
     names::{GenerationName, ScheduleName},
@@ -35,6 +36,16 @@ pub struct Generation {
     /// The UUID of the remote to which it has yet to be uploaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pending_upload: Option<Uuid>,
+    /// The user who has asked for that upload; `None` if the master has, or a release before 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upload_requester: Option<Box<Requester>>,
+}
+
+/// The origin of a request that the master repeats until it succeeds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Requester {
+    pub caller: Caller,
+    pub reason: String,
 }
 
 impl GenerationName {
@@ -58,6 +69,10 @@ impl Export {
 
     pub fn pending_upload(&self) -> Option<Uuid> {
         self.generation.as_ref()?.pending_upload
+    }
+
+    pub fn upload_requester(&self) -> Option<&Requester> {
+        self.generation.as_ref()?.upload_requester.as_deref()
     }
 
     /// Returns `TIME-NUMBER-ID` for a generation. The ID tells it from a failed attempt whose files are still there.

@@ -245,6 +245,7 @@ impl Manifest {
                 stored_bytes: 0,
                 was_frozen: false,
                 pending_upload: None,
+                upload_requester: None,
                 hardware: self.hardware.unwrap_or_default(),
             }),
             project: None,

@@ -9,7 +9,7 @@ mod schedule;
 mod state;
 
 pub use self::{
-    generation::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation},
+    generation::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Requester},
     order::{next_sequence, sequences, sort_by_age},
     ownership::ExportChange,
     record::Record,

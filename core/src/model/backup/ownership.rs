@@ -22,6 +22,8 @@ pub enum ExportChange {
     Damaged(bool),
     Project(Uuid),
     Uploaded,
+    /// Its upload was denied or canceled, and is not tried again.
+    UploadWithdrawn,
 }
 
 impl Export {
@@ -35,7 +37,11 @@ impl Export {
             ExportChange::Owner { from, to } if self.owner == from => self.owner = Some(to),
             ExportChange::Owner { .. } => {}
             ExportChange::Project(project) => self.project = Some(project),
-            ExportChange::Uploaded => self.generation.iter_mut().for_each(|it| it.pending_upload = None),
+            ExportChange::Uploaded | ExportChange::UploadWithdrawn => {
+                self.generation
+                    .iter_mut()
+                    .for_each(|it| (it.pending_upload, it.upload_requester) = (None, None));
+            }
             ExportChange::Damaged(is_damaged) => self.is_damaged = is_damaged,
             ExportChange::Missing(is_missing) => self.is_missing = is_missing,
         }
@@ -65,6 +71,8 @@ impl Cluster {
 
     /// Returns the instance to which an export belongs, unless that is unknown or was removed.
     pub fn owner_of(&self, export: &Export) -> Option<&Instance> {
-        self.instances.values().find(|instance| export.belongs_to(instance))
+        // Most have kept their name.
+        let namesake = self.instances.get(&export.instance).into_iter();
+        namesake.chain(self.instances.values()).find(|instance| export.belongs_to(instance))
     }
 }

@@ -8,11 +8,12 @@ use super::{
     hardware, owners,
 };
 use crate::{
+    access::CallerKind,
     calls::{BackupCall, BackupImage, GenerationRef, Image},
     edit::Edit,
     model::{
         Cluster, Disk, Export, ExportedDisk, Instance,
-        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Retention, expected_state},
+        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Requester, Retention, expected_state},
     },
     names::GenerationName,
     ops::{BackupUpload, CheckInput, Plan, Refusal, lookup, plan_parts},
@@ -123,6 +124,14 @@ pub(super) fn check(
             op.node
         )));
     }
+    let pending_upload = remote(op, given.cluster)?;
+    let user = given
+        .context
+        .caller
+        .as_deref()
+        .filter(|caller| caller.kind != CallerKind::System && pending_upload.is_some());
+    let requester =
+        user.map(|caller| Requester { caller: caller.clone(), reason: given.context.reason.clone() });
     let generation = Generation {
         directory: all
             .last()
@@ -133,7 +142,8 @@ pub(super) fn check(
         is_incremental: false,
         stored_bytes: 0,
         was_frozen: false,
-        pending_upload: remote(op, given.cluster)?,
+        pending_upload,
+        upload_requester: requester.map(Box::new),
         hardware: hardware::of(given.cluster, instance)?,
     };
     Ok((generation, pruned))

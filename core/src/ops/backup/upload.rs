@@ -40,6 +40,11 @@ impl BackupUpload {
         BackupUpload { instance, remote, node: None, generation: None, id: None }
     }
 
+    /// Whether it names the owner of a generation by a name under which that instance has backups.
+    fn is_former_name(&self, cluster: &Cluster, export: &Export) -> bool {
+        cluster.exports.values().any(|it| it.owner == export.owner && it.instance == self.instance)
+    }
+
     /// Returns the generation that it means.
     pub fn find<'a>(&self, cluster: &'a Cluster) -> Result<&'a Export, Refusal> {
         let BackupUpload { node, generation, id, .. } = self.clone();
@@ -48,6 +53,15 @@ impl BackupUpload {
             &self.instance,
             Purpose::Read,
         )
+    }
+}
+
+impl crate::ops::Op {
+    /// Returns the generation that it uploads, if the master would repeat that upload after a failure.
+    pub fn pending_upload<'a>(&self, cluster: &'a Cluster) -> Option<&'a Export> {
+        let Self::BackupUpload(upload) = self else { return None };
+        let (export, remote) = (upload.find(cluster).ok()?, cluster.offsite.remotes.get(&upload.remote)?);
+        (export.generation.as_ref()?.pending_upload == Some(remote.uuid)).then_some(export)
     }
 }
 
@@ -87,6 +101,10 @@ impl Operation for BackupUpload {
     fn check(&self, given: CheckInput<'_>) -> Result<Self::Checked, Refusal> {
         let remote = given.cluster.offsite.writable(&self.remote)?;
         let export = self.find(given.cluster)?;
+        let owner_name = given.cluster.owner_of(export).map(|owner| &owner.name);
+        if owner_name != Some(&self.instance) && !self.is_former_name(given.cluster, export) {
+            return Err(Refusal::invalid(format!("{} is not one of its own generations", export.describe())));
+        }
         lookup::node_with_disks(given.cluster, &export.node)?;
         let (Some(name), Some(generation), Some(owner)) =
             (export.generation_name(), export.number(), export.owner)

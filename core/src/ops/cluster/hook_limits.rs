@@ -8,8 +8,8 @@ use crate::{
         PLACE_DIRECTORY, WARN_DEFAULT_MS,
     },
     ops::{
-        ClusterDestroy, ClusterInit, ClusterVerify, GLOBAL_PREFIX, Operation, Refusal, SYNC_PREFIX,
-        UnusedDirectory, hook_directories, used_directories,
+        ClusterDestroy, ClusterInit, ClusterVerify, EffectKind, GLOBAL_PREFIX, Operation, Refusal,
+        SYNC_PREFIX, UnusedDirectory, hook_directories, used_directories,
     },
 };
 
@@ -36,10 +36,15 @@ impl DirectoryChange {
     /// Whether it does nothing but set `unreachable=allow` on a directory of hook rule R11.
     pub(super) fn only_lifts_guard(&self) -> bool {
         let allow = DirectoryPolicy { unreachable: Some(OnUnreachable::Allow), ..DirectoryPolicy::default() };
-        let is_guard =
-            self.directory == PLACE_DIRECTORY || self.directory == HookPhase::Pre.directory(GLOBAL_PREFIX);
+        let is_guard = self.directory == PLACE_DIRECTORY || guards_on_master(&self.directory);
         is_guard && !self.reset && self.set == allow
     }
+}
+
+/// Whether a directory is `global-pre.d`, or the pre directory of an effect.
+fn guards_on_master(directory: &str) -> bool {
+    let Some((prefix, HookPhase::Pre)) = HookPhase::of_directory(directory) else { return false };
+    prefix == GLOBAL_PREFIX || EffectKind::of_prefix(prefix).is_some()
 }
 
 /// A change of hook time limits. Absent fields are left unchanged.
@@ -167,10 +172,9 @@ fn is_of_operation(directory: &str, phase: HookPhase) -> bool {
 
 fn check_defer(directory: &str, set: &DirectoryPolicy) -> Result<(), Refusal> {
     let is_set = set.defer.is_some() || set.defer_interval_ms.or(set.defer_deadline_ms).is_some();
-    let is_global = directory == HookPhase::Pre.directory(GLOBAL_PREFIX);
-    if is_set && !is_global && !is_of_operation(directory, HookPhase::Pre) {
+    if is_set && !guards_on_master(directory) && !is_of_operation(directory, HookPhase::Pre) {
         return Err(Refusal::invalid(format!(
-            "`defer` has no effect in {directory}: only an operation's -pre.d directory and global-pre.d can defer a job"
+            "`defer` has no effect in {directory}: only global-pre.d and the -pre.d directory of an operation or an effect can defer a job"
         )));
     }
     check_range("defer_interval", set.defer_interval_ms, DEFER_MS_MIN, DEFER_MS_MAX)?;

@@ -35,7 +35,7 @@ pub(crate) fn master_edits(cluster: &Cluster, new: &NodeName) -> Vec<Edit> {
 impl MasterFailover {
     /// What the job has that records an election: nothing was asked or done before.
     pub(crate) fn prepare_elected(&self, given: CheckInput<'_>, job: &JobFacts<'_>) -> Prepared {
-        let mut prepared = prepare::prepare_checked(self, given, &given.cluster.master, job);
+        let (mut prepared, _) = prepare::prepare_checked(self, given, &given.cluster.master, job);
         prepared.plan.steps.clear();
         prepared
     }

@@ -13,8 +13,8 @@ use crate::{
     names::{InstanceName, NodeName},
     offsite::OffsiteChange,
     ops::{
-        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
-        examples, lookup, mirror::mirroring, plan_parts, survivors,
+        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
+        Submitter, examples, lookup, mirror::mirroring, plan_parts, survivors,
     },
     storage::VolumeUse,
 };
@@ -70,6 +70,10 @@ impl Operation for ClusterReconcile {
 
     fn redact(&mut self) {
         self.found = None;
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { adopts_state: true, waives_policy: true, ..Properties::default() }
     }
 
     fn inquiry(&mut self, _cluster: &Cluster) -> Option<Inquiry<'_>> {

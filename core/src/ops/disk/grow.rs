@@ -14,8 +14,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Refusal, Row,
-        Submitter, examples, guest, hooks, instance::disks, lookup, mirror::mirroring, plan_parts,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
+        Refusal, Row, Submitter, examples, hooks, instance::disks, lookup, mirror::mirroring, plan_parts,
     },
     text,
 };
@@ -42,7 +42,6 @@ pub struct Checked {
     after: Instance,
     /// The disk's index.
     index: usize,
-    warnings: Vec<String>,
 }
 
 impl Operation for DiskGrow {
@@ -72,6 +71,10 @@ impl Operation for DiskGrow {
 
     fn redact(&mut self) {}
 
+    fn properties(&self) -> Properties {
+        Properties { waives_policy: self.ignore_ipolicy, ..Properties::default() }
+    }
+
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))
     }
@@ -93,8 +96,7 @@ impl Operation for DiskGrow {
         }
         let mut after = before.clone();
         after.disks[index].set_size(after_mib);
-        let warnings = guest::check_policy(given.cluster, Some(before), &after, self.ignore_ipolicy)?;
-        Ok(Checked { before: before.clone(), after, index, warnings })
+        Ok(Checked { before: before.clone(), after, index })
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
@@ -106,9 +108,9 @@ impl Operation for DiskGrow {
     }
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
-        let Checked { before, after, index, warnings } = checked;
+        let Checked { before, after, index } = checked;
         let (grown, name, mut after) = (&before.disks[*index], &before.name, after.clone());
-        let mut plan = Plan { warnings: warnings.clone(), ..Plan::new() };
+        let mut plan = Plan::new();
         let replicas = mirroring::copies(before, |replica| grown.mirrors.contains(replica));
         if let Some(release) =
             mirroring::release(&replicas).filter(|_| mirroring::follows_now(given.cluster, before))

@@ -136,7 +136,7 @@ impl Operation for DisksRecreate {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties { allocates: true, ..Properties::default() }
+        Properties { allocates: true, waives_policy: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -199,7 +199,7 @@ impl Operation for DisksReplace {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties { is_copy: true, ..Properties::default() }
+        Properties { is_copy: true, waives_policy: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

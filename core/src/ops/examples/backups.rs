@@ -36,6 +36,7 @@ pub fn with_backups() -> Cluster {
             stored_bytes: 1 << 20,
             was_frozen: false,
             pending_upload: None,
+            upload_requester: None,
             hardware: Overrides::default(),
         };
         let uuid = Uuid::from_u128(0xbac0 + u128::from(number));

@@ -29,7 +29,8 @@ pub(super) fn after<O: Operation>(cluster: &Cluster, op: &O) -> Result<Cluster, 
         hosts: None,
     };
     let (plan, mut slot) = (op.plan(given, &op.check(given)?), Some(cluster.clone()));
-    crate::ops::prepare::check_plan(given, &O::ROW, &op.target(), &plan)?;
+    let effects = crate::ops::JobEffects::of(given.cluster, &plan);
+    crate::ops::plan_rules::Subject::of(op).check(given, &plan, &effects)?;
     plan.edits.into_iter().for_each(|edit| edit.apply(&mut slot));
     Ok(slot.expect("the cluster remains"))
 }

@@ -107,7 +107,7 @@ impl Operation for GanetiInstanceImport {
     }
 
     fn properties(&self) -> Properties {
-        Properties { is_copy: true, ..Properties::default() }
+        Properties { is_copy: true, waives_policy: true, ..Properties::default() }
     }
 
     fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
@@ -179,7 +179,6 @@ impl Operation for GanetiInstanceImport {
         let mut warnings = Vec::from_iter(
             source.assessment.0.iter().filter(|it| it.allows == Verdict::Live).map(ToString::to_string),
         );
-        warnings.extend(guest::check_policy(cluster, None, &instance, true)?);
         warnings.extend(guest::check_recovery(cluster, None, &instance)?);
         Ok(Checked { source, instance, volumes, tracked, running, warnings })
     }

@@ -5,17 +5,14 @@ use super::caller;
 use crate::{
     access::Caller,
     disk_template::DiskTemplate,
-    hooks::{DRILL_PREFIX, Env, HookPhase, HooksVersion, PLACE_PREFIX, ROLL_PREFIX},
+    hooks::{DRILL_PREFIX, Env, GLOBAL_PREFIX, HookPhase, HooksVersion, PLACE_PREFIX, ROLL_PREFIX},
     master_address::MasterAddress,
     model::{Cluster, Instance},
     names::{InstanceName, NodeName, OsName},
-    ops::{JobFacts, ObjectKind, Op, OpenRoles, Row},
+    ops::{EffectKind, EffectSummary, JobFacts, ObjectKind, Op, OpenRoles, Row},
     params::BeParams,
     tags::Tags,
 };
-
-/// The prefix of the directories that every operation runs on the master: `global-pre.d`, `global-post.d`.
-pub const GLOBAL_PREFIX: &str = "global";
 
 /// The prefix of the directory that may refuse a new set of the cluster's hooks on a node: `hooks-sync-pre.d`.
 pub const SYNC_PREFIX: &str = "hooks-sync";
@@ -174,15 +171,16 @@ pub fn address_points(version: HooksVersion) -> impl Iterator<Item = (AddressPoi
 }
 
 /// The directories of [`GLOBAL_PREFIX`], [`EVENT_POINTS`], [`address_points`], [`SYNC_PREFIX`], [`PLACE_PREFIX`],
-/// [`ROLL_PREFIX`], [`DRILL_PREFIX`] and [`CONSOLE_PREFIX`].
+/// [`ROLL_PREFIX`], [`DRILL_PREFIX`], [`CONSOLE_PREFIX`] and the kinds of effect.
 pub fn point_directories(version: HooksVersion) -> impl Iterator<Item = String> {
     let global = [HookPhase::Pre, HookPhase::Post].map(|phase| phase.directory(GLOBAL_PREFIX));
     let events = EVENT_POINTS.iter().map(|point| HookPhase::Post.directory(point.prefix));
     let address = address_points(version).map(|(point, phase)| phase.directory(point.prefix));
-    global.into_iter().chain(events).chain(address).chain(
-        [SYNC_PREFIX, PLACE_PREFIX, ROLL_PREFIX, DRILL_PREFIX, CONSOLE_PREFIX]
-            .map(|it| HookPhase::Pre.directory(it)),
-    )
+    let others = [SYNC_PREFIX, PLACE_PREFIX, ROLL_PREFIX, DRILL_PREFIX, CONSOLE_PREFIX]
+        .map(|it| HookPhase::Pre.directory(it));
+    let effects = EffectKind::ALL
+        .map(|kind| [HookPhase::Pre, HookPhase::Post].map(|phase| phase.directory(kind.prefix())));
+    global.into_iter().chain(events).chain(address).chain(others).chain(effects.into_iter().flatten())
 }
 
 /// What every script sees, whatever it is run for.
@@ -212,7 +210,23 @@ pub(crate) fn operation_env(row: &Row, target: String, cluster: Option<&Cluster>
         .set("JOB_USER", job.user)
         .set("JOB_REASON", job.reason)
         .flag("DRY_RUN", job.dry_run)
+        .boolean("REPAIR", job.is_repair)
+        .with(EffectSummary::default().env())
         .with(caller::env(job.caller, job.project))
+}
+
+/// Builds the environment of the guards of a change that is no job, without its effects.
+pub fn direct_env(cluster: &Cluster, op_id: &str, target: &str, caller: &Caller, reason: &str) -> Env {
+    cluster_env(Some(cluster), ObjectKind::Cluster, GLOBAL_PREFIX)
+        .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Pre))
+        .set("OP_ID", op_id)
+        .set("OP_CODE", op_id)
+        .set("OP_TARGET", target)
+        .set("JOB_ID", "0")
+        .set("JOB_USER", caller.job_user())
+        .set("JOB_REASON", reason)
+        .boolean("REPAIR", false)
+        .with(caller::env(Some(caller), None))
 }
 
 /// What scripts see of a job that was not prepared: it was refused, or was over before it began.
@@ -336,7 +350,9 @@ mod tests {
 
     #[test]
     fn directories_of_points() {
-        let names: Vec<String> = point_directories(HooksVersion::V2).collect();
+        let split = |version| point_directories(version).partition(|name| name.starts_with("effect-"));
+        let (effects, names): (Vec<String>, Vec<String>) = split(HooksVersion::V2);
+        assert_eq!(effects[14..16], ["effect-destroy-data-pre.d", "effect-destroy-data-post.d"]);
         let all = [
             "global-pre.d",
             "global-post.d",
@@ -357,7 +373,8 @@ mod tests {
             "instance-console-pre.d",
         ];
         assert_eq!(names, all);
-        let of_both: Vec<String> = point_directories(HooksVersion::V1).collect();
+        let (effects_of_both, of_both) = split(HooksVersion::V1);
+        assert_eq!(effects_of_both, effects);
         let of_both_right: Vec<&str> =
             all.into_iter().filter(|name| !name.starts_with("master-ip-")).collect();
         assert_eq!(of_both, of_both_right);

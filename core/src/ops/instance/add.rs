@@ -84,6 +84,9 @@ pub struct InstanceAdd {
     /// The contents of disks. With any, no OS is installed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub uploads: Vec<DiskUpload>,
+    /// Marks the dry run before an upload, so that hooks see an import.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_uploads: bool,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
     /// `None` for that of its source, or else the default one.
@@ -202,6 +205,7 @@ impl InstanceAdd {
             source: None,
             clone_of: None,
             uploads: Vec::new(),
+            awaits_uploads: false,
             cloud_init: Default::default(),
             os_params_private: Default::default(),
             os_params_secret: Default::default(),
@@ -365,8 +369,9 @@ impl Operation for InstanceAdd {
             is_copy: true,
             is_backup: self.clone_of.is_some(),
             allocates: true,
+            waives_policy: self.ignore_ipolicy,
             // Only an admin can upload, and the job uses the files up.
-            needs_admin: !self.uploads.is_empty(),
+            needs_admin: !self.uploads.is_empty() || self.awaits_uploads,
             changes_images: !self.uploads.is_empty(),
             ..Properties::default()
         }
@@ -456,8 +461,6 @@ impl Operation for InstanceAdd {
                 "secret OS parameters are not stored, so they need an installation".to_owned(),
             ));
         }
-        let is_exempt = self.ignore_ipolicy || given.context.has_stand_ins;
-        warnings.extend(guest::check_policy(cluster, None, &instance, is_exempt)?);
         warnings.extend(guest::check_recovery(cluster, None, &instance)?);
         Ok(Checked { instance, export: export.cloned(), original, warnings })
     }
@@ -465,9 +468,12 @@ impl Operation for InstanceAdd {
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
         let exported = self.source.as_ref().zip(checked.export.as_ref());
         let images = exported.map(|(source, export)| source.image_files(export)).unwrap_or_default();
-        let fresh = |env: Env, mode| match &checked.original {
-            Some(original) => original.variables(env.set(mode, "clone")),
-            None => env.set(mode, "create"),
+        let fresh = |env: Env, mode| match (&checked.original, disk_upload::first_node(self, given.cluster)) {
+            (Some(original), _) => original.variables(env.set(mode, "clone")),
+            (None, Some(node)) => {
+                disk_upload::variables(node, env.set(mode, "import"), given.cluster.hooks.version)
+            }
+            (None, None) => env.set(mode, "create"),
         };
         match given.cluster.hooks.version {
             HooksVersion::V1 => {
@@ -525,7 +531,7 @@ impl Operation for InstanceAdd {
             // What it leaves behind goes with the disks.
             plan = plan.harmless(install::create(given.cluster, instance, &self.os_params_secret, false));
         }
-        plan = disk_upload::plan(plan, given, &self.uploads, instance);
+        plan = disk_upload::plan(plan, given, self, instance);
         let kept = mirroring::followers(given.cluster, instance);
         let is_scripted = installed || self.source.as_ref().is_some_and(ImportSource::runs_script);
         let is_copied = checked.original.is_some() || !self.uploads.is_empty();

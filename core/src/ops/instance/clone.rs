@@ -12,7 +12,7 @@ use crate::{
     model::{Cluster, Disk, Export, ExportedNic, Instance, Snapshot, Unconfirmed},
     names::{InstanceName, NetworkName, NodeName, SnapshotName},
     ops::{
-        Change, InstanceAdd, IpChange, Plan, Refusal,
+        Change, DataKind, DataLocation, InstanceAdd, IpChange, Plan, Refusal,
         backup::{
             capture,
             export::{exported_disks, exported_nics},
@@ -242,6 +242,10 @@ impl Original {
 
     /// Creates all volumes of the clone, and fills those on its primary node with the source's data.
     pub(super) fn plan_disks(&self, mut plan: Plan, cluster: &Cluster, clone: &Instance) -> Plan {
+        let kind = if self.snapshot.is_some() { DataKind::Snapshot } else { DataKind::Disk };
+        let origin = DataLocation::of_instance(kind, cluster, &self.instance, &self.instance.primary);
+        plan.origin =
+            Some(Box::new(DataLocation { name: self.snapshot.as_ref().map(ToString::to_string), ..origin }));
         let is_tpm = |disk: &Disk| disk.slot == Slot::Tpm;
         if [&self.instance, clone].iter().all(|it| it.disks.iter().any(is_tpm))
             && !self.disks.iter().any(|(_, it)| is_tpm(it))

@@ -23,7 +23,7 @@ use crate::{
         mirror::mirroring::{self, StartOptions},
         plan_parts, volumes,
     },
-    params::ParamChange,
+    params::{ParamChange, RESET},
     storage::PoolName,
     text,
 };
@@ -65,8 +65,8 @@ const HYPERVISOR: [(&str, &str); 10] = [
     ("boot_order", "disk"),
     ("use_guest_agent", "true"),
 ];
-const BACKEND: [(&str, &str); 4] =
-    [("on_failure", "none"), ("auto_balance", "false"), ("required_nodes", ""), ("preferred_nodes", "")];
+const BACKEND: [(&str, &str); 3] =
+    [("on_failure", "none"), ("auto_balance", "false"), ("preferred_nodes", "")];
 
 pub(in crate::ops) fn timeout_ms(requested: Option<u64>) -> Result<u64, Refusal> {
     match requested.unwrap_or(TIMEOUT_MS_DEFAULT) {
@@ -90,7 +90,14 @@ impl BackupDrill {
     }
 
     /// Describes the temporary instance as an import.
-    fn creation(&self, given: CheckInput<'_>, source: &ImportSource) -> Result<InstanceAdd, Refusal> {
+    fn creation(
+        &self,
+        given: CheckInput<'_>,
+        source: &ImportSource,
+        original: &Instance,
+    ) -> Result<InstanceAdd, Refusal> {
+        // The data may go only where the original may go now, whatever held when the backup was made.
+        let required = ("required_nodes", original.params.be.get("required_nodes").unwrap_or(RESET));
         let name = format!("drill-{:08x}", given.context.seed.as_fields().0);
         let template =
             self.pool.as_ref().map_or(Ok(DiskTemplate::File), |it| template_of(given.cluster, it))?;
@@ -101,8 +108,7 @@ impl BackupDrill {
             no_nics: true,
             os: None,
             hv: ParamChange::from_pairs(HYPERVISOR)?,
-            be: ParamChange::from_pairs(BACKEND)?,
-            ignore_ipolicy: true,
+            be: ParamChange::from_pairs(BACKEND.into_iter().chain([required]))?,
             source: Some(ImportSource {
                 omitted: Omitted { tags: true, ..source.omitted },
                 ..source.clone()
@@ -164,7 +170,7 @@ impl Operation for BackupDrill {
             // It boots as the same machine, and counts for no project's quota.
             cloud_init: export.cloud_init.clone(),
             project: Uuid::max(),
-            ..self.creation(given, &source)?.check(given)?.instance
+            ..self.creation(given, &source, original)?.check(given)?.instance
         };
         let proof = Proof { at_ms: given.context.now_ms, generation, remote: source.remote.clone() };
         Ok(Checked { source, export, guest, proof, timeout_ms: timeout_ms(self.timeout_ms)? })

@@ -183,7 +183,11 @@ impl Operation for InstanceFailover {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties { rescue: self.recover_generation.map(|_| Rescue::Recovery), ..Properties::default() }
+        Properties {
+            rescue: self.recover_generation.map(|_| Rescue::Recovery),
+            waives_policy: true,
+            ..Properties::default()
+        }
     }
 
     fn locks(&self) -> Locks {

@@ -16,7 +16,7 @@ use crate::{
     node_access::FilePath,
     offsite::{Segments, SnapshotId},
     ops::{
-        Change, InstanceAdd, Plan, Refusal,
+        Change, DataKind, DataLocation, InstanceAdd, Plan, Refusal,
         backup::{export::exported_nics, hardware, listed::Listed, owners, remove},
         guest, lookup,
         network::allocation,
@@ -225,6 +225,7 @@ impl ImportSource {
         instance: &Instance,
     ) -> Plan {
         if let Some((path, ganeti)) = self.path().zip(self.ganeti.as_ref()) {
+            plan.origin = Some(Box::new(self.location(cluster, export)));
             plan.warnings.extend(ganeti.warnings.iter().cloned());
             let roots = cluster.allowed.directories.iter().cloned().collect();
             let dumps = Dumps { path, roots, files: ganeti.dumps.clone() };
@@ -234,6 +235,20 @@ impl ImportSource {
             };
         }
         self.plan_images(owners::plan_restore(plan, cluster, export, instance), cluster, export, instance)
+    }
+
+    /// Describes the export for the job's effects.
+    fn location(&self, cluster: &Cluster, export: &Export) -> DataLocation {
+        let backup = DataLocation::of_backup(cluster, export);
+        if let Some(name) = &self.remote {
+            return backup.on_remote(&cluster.offsite.remotes[name].access());
+        }
+        match self.path() {
+            Some(path) => {
+                DataLocation { kind: DataKind::Directory, address: Some(path.to_string()), ..backup }
+            }
+            None => backup,
+        }
     }
 
     /// Returns the image of a disk of one of Muster's own exports.
@@ -265,6 +280,7 @@ impl ImportSource {
         instance: &Instance,
     ) -> Plan {
         self.explain(&mut plan, cluster, export);
+        plan.origin = Some(Box::new(self.location(cluster, export)));
         match (self.path(), &export.generation) {
             // All others are checked while they are read.
             (None, None) => {

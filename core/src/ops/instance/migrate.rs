@@ -183,7 +183,13 @@ impl Operation for InstanceMigrate {
 
     fn properties(&self) -> Properties {
         let ignores_cpu = self.ignore_cpu_mismatch;
-        Properties { is_copy: true, moves_live: true, ignores_cpu, ..Properties::default() }
+        Properties {
+            is_copy: true,
+            moves_live: true,
+            ignores_cpu,
+            waives_policy: true,
+            ..Properties::default()
+        }
     }
 
     fn locks(&self) -> Locks {

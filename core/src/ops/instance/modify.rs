@@ -357,6 +357,7 @@ impl Operation for InstanceModify {
     fn properties(&self) -> Properties {
         Properties {
             needs_admin: self.project.is_some(),
+            waives_policy: self.ignore_ipolicy,
             is_copy: self.template.is_some() || self.pool.is_some() || !self.disks.is_empty(),
             ..Properties::default()
         }
@@ -410,8 +411,6 @@ impl Operation for InstanceModify {
         warnings.extend(of_settings);
         warnings.extend(install::address_warnings(cluster, Some(before), &after));
         guest::check(cluster, &after)?;
-        let is_exempt = self.ignore_ipolicy || given.context.has_stand_ins;
-        warnings.extend(guest::check_policy(cluster, Some(before), &after, is_exempt)?);
         warnings.extend(guest::check_recovery(cluster, Some(before), &after)?);
         let hotplug = hotplug::Changes::new(self.hotplug, cluster, before, &after)?;
         let adjustments = Adjustments::new(self, cluster, before, &after)?;

@@ -104,7 +104,8 @@ impl Operation for InstanceMove {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties { is_copy: true, ..Properties::default() }
+        // As a failover does, a move to another node takes the instance as it is.
+        Properties { is_copy: true, waives_policy: self.pool.is_none(), ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {
@@ -142,7 +143,6 @@ impl Operation for InstanceMove {
         let mut warnings = Vec::new();
         if self.pool.is_some() {
             plan_parts::instance_reachable(given.cluster, &self.instance)?;
-            warnings.extend(guest::check_policy(given.cluster, Some(&before), &after, false)?);
             warnings.extend(guest::check_recovery(given.cluster, Some(&before), &after)?);
         }
         if after.up {

@@ -226,6 +226,7 @@ impl Operation for InstanceRestore {
         Properties {
             is_copy: true,
             extends_backups: true,
+            waives_policy: true,
             allocates: self.is_lost || !self.nodes.is_empty(),
             ..Properties::default()
         }
@@ -289,7 +290,6 @@ impl Operation for InstanceRestore {
         warnings.extend(
             guest::check(cluster, &after).err().map(|why| format!("it cannot start like this: {why}")),
         );
-        warnings.extend(guest::check_policy(cluster, Some(before), &after, true)?);
         Ok(Checked { source, export, after, notes, warnings })
     }
 

@@ -32,6 +32,9 @@ pub struct InstanceStart {
     pub hv: ParamChange<HvParams>,
     #[serde(default, skip_serializing_if = "ParamChange::is_empty")]
     pub be: ParamChange<BeParams>,
+    /// Turns violations of the instance policy by those parameters into warnings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_ipolicy: bool,
     /// Makes it an automatic restart, which is refused unless the instance is still marked up, with this generation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart_generation: Option<u64>,
@@ -50,7 +53,7 @@ impl InstanceStart {
     /// Returns a start without options.
     pub fn new(instance: InstanceName) -> Self {
         let (hv, be) = Default::default();
-        InstanceStart { instance, force: false, hv, be, restart_generation: None }
+        InstanceStart { instance, force: false, hv, be, ignore_ipolicy: false, restart_generation: None }
     }
 
     /// Refuses an automatic restart that another job has overtaken.
@@ -132,7 +135,11 @@ impl Operation for InstanceStart {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties { rescue: self.restart_generation.map(|_| Rescue::Restart), ..Properties::default() }
+        Properties {
+            rescue: self.restart_generation.map(|_| Rescue::Restart),
+            waives_policy: self.ignore_ipolicy,
+            ..Properties::default()
+        }
     }
 
     fn locks(&self) -> Locks {

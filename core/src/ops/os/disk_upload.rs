@@ -7,9 +7,10 @@ use uuid::Uuid;
 
 use crate::{
     calls::{Call, MasterCall, NodeCall, OsContext},
+    hooks::{Env, HooksVersion},
     model::{Cluster, Instance},
     names::{NodeName, OsName},
-    ops::{CheckInput, InstanceAdd, Plan, Refusal, SubmitContext, lookup},
+    ops::{CheckInput, DataKind, DataLocation, InstanceAdd, Plan, Refusal, SubmitContext, lookup},
     os_image::{ImageContent, OsImage},
     spec::GuestSpec,
 };
@@ -68,15 +69,30 @@ pub(in crate::ops) fn check(op: &InstanceAdd, cluster: &Cluster, instance: &Inst
     Ok(())
 }
 
+/// Returns the node that has, or will get, the first upload of a creation.
+pub(in crate::ops) fn first_node<'a>(op: &'a InstanceAdd, cluster: &'a Cluster) -> Option<&'a NodeName> {
+    op.uploads.first().map(|upload| &upload.node).or(op.awaits_uploads.then_some(&cluster.master))
+}
+
+/// Sets the variables of an import. An upload is in no directory that a script could read.
+pub(in crate::ops) fn variables(node: &NodeName, env: Env, version: HooksVersion) -> Env {
+    let env = env.set("SRC_NODE", node.as_str()).set("SRC_PATH", "").set("SRC_IMAGE", "");
+    env.optional("SRC_IMAGES", (version == HooksVersion::V2).then_some(""))
+}
+
 /// Adds the steps that bring the uploads to the primary node and write them to their disks, and their deletion.
 pub(in crate::ops) fn plan(
     mut plan: Plan,
     given: CheckInput<'_>,
-    uploads: &[DiskUpload],
+    op: &InstanceAdd,
     instance: &Instance,
 ) -> Plan {
     let primary = &instance.primary;
-    for upload in uploads {
+    if let Some(node) = first_node(op, given.cluster) {
+        plan.origin =
+            Some(Box::new(DataLocation { node: Some(node.clone()), ..DataLocation::new(DataKind::Upload) }));
+    }
+    for upload in &op.uploads {
         let image = upload.image(given.context);
         let remove = |node: &NodeName| Call::Node(node.clone(), NodeCall::ImageRemove { image: image.uuid });
         let publish = NodeCall::ImagePublish { upload: upload.upload, image: image.clone() };

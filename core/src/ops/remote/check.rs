@@ -72,6 +72,7 @@ impl Operation for RemoteCheck {
 
     fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
         let op = RemoteCheck { name: examples::remote_name(), read_data: true, accept_loss: false };
-        vec![(examples::with_remote(), examples::context(), op)]
+        let accepting = RemoteCheck { accept_loss: true, ..op.clone() };
+        [op, accepting].map(|op| (examples::with_remote(), examples::context(), op)).into()
     }
 }

@@ -116,6 +116,11 @@ impl Operation for RemoteModify {
         let op = RemoteModify { name: examples::remote_name(), settings };
         let settings = RemoteSettings { read_only: Some(false), ..RemoteSettings::default() };
         let take_over = RemoteModify { name: examples::remote_name(), settings };
-        [op, take_over].map(|op| (examples::with_remote(), examples::context(), op)).into()
+        let location = crate::offsite::Location::parse("s3:https://s3.example.org/moved");
+        let moved = RemoteModify {
+            name: examples::remote_name(),
+            settings: RemoteSettings { location, ..RemoteSettings::default() },
+        };
+        [op, take_over, moved].map(|op| (examples::with_remote(), examples::context(), op)).into()
     }
 }

@@ -12,13 +12,14 @@ use crate::{
     calls::{BackupCall, VolumeCopy},
     devices::Device,
     edit::Edit,
+    hooks::Env,
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Disk, ExportedNic, Instance, Snapshot},
     names::{InstanceName, SnapshotName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
-        Refusal, Row, SubmitContext, Submitter, examples, guest, hooks, instance::disk_limits, lookup,
-        mirror::mirroring, plan_parts, volumes,
+        Refusal, Row, SubmitContext, Submitter, admin_settings, examples, guest, hooks,
+        instance::disk_limits, lookup, mirror::mirroring, plan_parts, volumes,
     },
 };
 
@@ -110,7 +111,7 @@ impl Operation for SnapshotRollback {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties { is_copy: true, ..Properties::default() }
+        Properties { is_copy: true, waives_policy: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {
@@ -129,6 +130,9 @@ impl Operation for SnapshotRollback {
         restore_disks(given, before, snapshot, &mut after)?;
         disk_limits::keep(given.cluster, before, &mut after);
         let mut warnings = rollback_nics::restore(given, snapshot, &self.expected_nics, &mut after)?;
+        if given.context.is_confined {
+            admin_settings::keep(before, &mut after);
+        }
         let newer =
             before.disks.iter().enumerate().filter(|(_, disk)| after.disks.iter().all(|it| it.id != disk.id));
         warnings.extend(newer.map(|(index, disk)| {
@@ -141,7 +145,6 @@ impl Operation for SnapshotRollback {
                 .err()
                 .map(|why| format!("it cannot start as it was configured: {why}")),
         );
-        warnings.extend(guest::check_policy(given.cluster, Some(before), &after, true)?);
         warnings.extend(
             guest::check_recovery(given.cluster, Some(before), &after)
                 .unwrap_or_else(|why| Some(why.message)),
@@ -150,7 +153,9 @@ impl Operation for SnapshotRollback {
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
+        let address = checked.after.ip().map(|ip| ip.to_string());
         common::hooks(given, &self.instance, &checked.snapshot)
+            .with(Env::new().optional("INSTANCE_IP", address))
     }
 
     fn plan(&self, given: CheckInput<'_>, Checked { snapshot, after, warnings }: &Checked) -> Plan {

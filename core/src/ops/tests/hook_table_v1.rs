@@ -7,7 +7,8 @@ use crate::{model::Cluster, names::NodeName};
 
 /// `docs/hooks/rules.md`, "Common variables", without what the phase or the node adds.
 const COMMON: &str = "HOOKS_VERSION CLUSTER MASTER OP_ID OBJECT_TYPE OP_CODE OP_TARGET HOOKS_PATH JOB_ID JOB_USER JOB_REASON \
-     CALLER_KIND CALLER_NAME CALLER_GROUPS CALLER_ROLE CALLER_ADDRESS CALLER_GATEWAY CALLER_LOGIN_USER PROJECT";
+     CALLER_KIND CALLER_NAME CALLER_GROUPS CALLER_ROLE CALLER_ADDRESS CALLER_GATEWAY CALLER_LOGIN_USER PROJECT \
+     EFFECTS REPAIR CHANGES_NOTHING";
 /// What every instance operation gets.
 const INSTANCE: &str =
     "INSTANCE_NAME INSTANCE_PRIMARY INSTANCE_SECONDARIES INSTANCE_DISK_TYPE INSTANCE_DISK_SIZE INSTANCE_OS";
@@ -27,7 +28,7 @@ struct Expected {
 }
 
 fn prepare(cluster: &Cluster, context: &crate::ops::SubmitContext, op: &Op) -> Prepared {
-    let job = JobFacts { id: 17, user: "root", reason: "", dry_run: false, caller: None, project: None };
+    let job = JobFacts::example(17);
     op.prepare(CheckInput { cluster, context, local: &cluster.master, undone: &[], hosts: None }, &job)
         .expect("examples are good")
 }

@@ -18,7 +18,8 @@ use crate::{
 
 /// Of every operation, without what the phase or the node adds.
 pub(super) const COMMON: &str = "HOOKS_VERSION CLUSTER MASTER OP_ID OBJECT_TYPE OP_CODE OP_TARGET HOOKS_PATH JOB_ID JOB_USER JOB_REASON \
-     CALLER_KIND CALLER_NAME CALLER_GROUPS CALLER_ROLE CALLER_ADDRESS CALLER_GATEWAY CALLER_LOGIN_USER PROJECT";
+     CALLER_KIND CALLER_NAME CALLER_GROUPS CALLER_ROLE CALLER_ADDRESS CALLER_GATEWAY CALLER_LOGIN_USER PROJECT \
+     EFFECTS REPAIR CHANGES_NOTHING";
 /// Of every instance operation, without those of disks, NICs and parameter tables.
 const INSTANCE: &str = "INSTANCE_NAME INSTANCE_PRIMARY INSTANCE_SECONDARY INSTANCE_SECONDARIES INSTANCE_OS_TYPE \
      INSTANCE_STATUS INSTANCE_MINMEM INSTANCE_MAXMEM INSTANCE_MEMORY INSTANCE_VCPUS INSTANCE_DISK_TEMPLATE \
@@ -64,7 +65,7 @@ pub(super) fn prepared() -> Vec<(Op, Prepared)> {
             "OP_MASTER_FAILOVER" => crate::ops::examples::node_name("node2"),
             _ => cluster.master.clone(),
         };
-        let job = JobFacts { id: 17, user: "root", reason: "", dry_run: false, caller: None, project: None };
+        let job = JobFacts::example(17);
         let given =
             CheckInput { cluster: &cluster, context: &context, local: &local, undone: &[], hosts: None };
         let prepared = op.prepare(given, &job).expect("examples are good");

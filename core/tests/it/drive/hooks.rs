@@ -53,9 +53,11 @@ impl Drive {
         }
         let global_post_absent = self.faults.no_global_post && call.global.is_some();
         let result = HookResult { scripts, global_post_absent, ..HookResult::default() };
+        let guarded = call.global.iter().filter(|_| self.faults.has_guards);
+        let guards = guarded.flat_map(|global| global.directories()).map(|(name, _)| name).collect();
         let answer = match fault {
             Some(HookFault::Unreachable) => NodeAnswer::NotReached {
-                why: NotReached { reason: "connection refused".to_owned() },
+                why: NotReached { reason: "connection refused".to_owned(), guards },
                 partial: HookResult::default(),
             },
             Some(HookFault::CannotRun) => {

@@ -9,8 +9,9 @@ use std::{
 use muster_core::{
     backup_health::tasks::{self, Next, Task},
     engine::Job,
-    model::Cluster,
+    model::{Cluster, backup::Requester},
     offsite::{TaskKey, TaskKind},
+    ops::Op,
 };
 use muster_host::wall_clock_ms;
 use tokio::time::sleep;
@@ -59,7 +60,15 @@ fn unfinished(term: &LeaderState) -> Vec<Arc<Job>> {
     jobs.filter(|job| !job.is_unlocked() && !job.submission.dry_run).collect()
 }
 
-fn request(key: &TaskKey, next: &Next) -> Request {
+/// Returns the user whose earlier request an upload repeats.
+fn requester<'a>(cluster: &'a Cluster, op: &Op) -> Option<&'a Requester> {
+    op.pending_upload(cluster)?.upload_requester()
+}
+
+fn request(cluster: &Cluster, key: &TaskKey, next: &Next) -> Request {
+    if let Some(Requester { caller, reason }) = requester(cluster, &next.op).cloned() {
+        return Request { user: caller.job_user(), caller, ..routine(next.op.clone(), reason) };
+    }
     let reason = match &key.schedule {
         Some(name) => format!("backup schedule {name}"),
         None => "it is due: see gnt-backup status".to_owned(),
@@ -67,7 +76,7 @@ fn request(key: &TaskKey, next: &Next) -> Request {
     routine(next.op.clone(), reason)
 }
 
-/// Finds the job of each task. A user's job that is held does not count.
+/// Finds the job of each task. A user's job that is held does not count, unless the task would only repeat it.
 fn task_jobs(
     term: &LeaderState,
     cluster: &Cluster,
@@ -81,7 +90,7 @@ fn task_jobs(
             continue;
         };
         let is_held = rules.is_held(job);
-        if !is_held || job.submission.is_automatic() {
+        if !is_held || job.submission.is_automatic() || requester(cluster, &job.submission.op).is_some() {
             jobs.insert(key, TaskJob { id: job.id(), is_held });
         }
     }
@@ -118,7 +127,7 @@ fn decide_with(term: &LeaderState, cluster: &Cluster, scope: Scope, unfinished: 
         }
         let holder = busy.conflict(&next.op.locks());
         rules
-            .obstacle(request(key, next))
+            .obstacle(request(cluster, key, next))
             .or(holder.map(|job| format!("job {job} holds a lock that it needs")))
     };
     decide(cluster, all, &Observed { jobs: &jobs, pausing: &pausing, obstacle: &obstacle, now_ms })
@@ -167,7 +176,7 @@ pub(crate) async fn run(term: Arc<LeaderState>, scope: Scope) {
                 && submitter.refusal(Instant::now()).is_none()
                 && is_confirmed(&term, &cluster, task, next).await
             {
-                submitter.submit(&term.handle, request(&task.key, next)).await;
+                submitter.submit(&term.handle, request(&cluster, &task.key, next)).await;
             }
         }
     }

@@ -54,7 +54,7 @@ pub(crate) async fn ask(
         global: None,
         files: BTreeMap::new(),
     };
-    let rules = Rules::new(&run.policy, &directory, &directory);
+    let rules = Rules::new(&run.policy, &directory);
     let is_guarded =
         cluster.hooks.fails_closed(&directory) || handle.nodes.has_local_scripts(&directory).await;
     let is_online = cluster.nodes.get(&instance.primary).is_some_and(|node| !node.offline);

@@ -136,6 +136,7 @@ impl Message for InstanceAdd {
             no_wait_for_sync: wire.no_wait_for_sync,
             tags: Field::read("tags", wire.tags)?,
             uploads: Field::read("uploads", wire.uploads)?,
+            awaits_uploads: wire.awaits_uploads,
             source: wire.source.map(import_source).transpose()?,
             clone_of: wire.clone_of.map(|it| clone_source(it, keeps_storage)).transpose()?,
             placement: Field::read("placement", wire.placement)?,
@@ -183,6 +184,7 @@ impl Message for InstanceAdd {
             no_wait_for_sync: op.no_wait_for_sync,
             tags: op.tags.write(),
             uploads: op.uploads.write(),
+            awaits_uploads: op.awaits_uploads,
             source: op.source.map(|source| v1::ImportSource {
                 node: source.node.into(),
                 export: source.export,
@@ -344,7 +346,7 @@ impl Message for InstanceMove {
 impl Message for InstanceStart {
     type Wire = v1::InstanceStart;
     fn read(
-        v1::InstanceStart { instance, force, hv_params, be_params, restart_generation }: Self::Wire,
+        v1::InstanceStart { instance, force, hv_params, be_params, restart_generation, ignore_ipolicy }: Self::Wire,
     ) -> Result<Self, WireError> {
         Ok(InstanceStart {
             instance: Field::read("instance", instance)?,
@@ -352,16 +354,18 @@ impl Message for InstanceStart {
             hv: Field::read("hv_params", hv_params)?,
             be: Field::read("be_params", be_params)?,
             restart_generation,
+            ignore_ipolicy,
         })
     }
     fn write(self) -> v1::InstanceStart {
-        let InstanceStart { instance, force, hv, be, restart_generation } = self;
+        let InstanceStart { instance, force, hv, be, ignore_ipolicy, restart_generation } = self;
         v1::InstanceStart {
             instance: instance.write(),
             force,
             hv_params: hv.write(),
             be_params: be.write(),
             restart_generation,
+            ignore_ipolicy,
         }
     }
 }

@@ -91,6 +91,7 @@ impl Simulation {
             41..48 => {
                 let be = change(random.pick::<&str>(&["", "", "", "memory=64"]));
                 Op::InstanceStart(InstanceStart {
+                    ignore_ipolicy: false,
                     instance,
                     force: random.permille(100),
                     hv: ParamChange::default(),
@@ -250,6 +251,7 @@ impl Simulation {
             source,
             clone_of: None,
             uploads: Vec::new(),
+            awaits_uploads: false,
             cloud_init: Default::default(),
             os_params_private: Default::default(),
             os_params_secret: Default::default(),

@@ -66,6 +66,7 @@ fn shown(explained: &ExplainResponse, is_in_parts: bool) -> Markup {
     };
     let (before, after) = (scripts(HookPhase::Pre), scripts(HookPhase::Post));
     html! {
+        @if !explained.effects.is_empty() { p { "It will " (visible_line(&explained.effects.join("; "))) "." } }
         p {
             @if before == 0 { @if !is_in_parts { "No hook scripts run before this operation." } }
             @else { (counted(before, "script")) " will run before this operation and can deny it." }

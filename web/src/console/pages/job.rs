@@ -70,6 +70,7 @@ fn state(visit: &PageRequest, job: &Job) -> Markup {
             (outcome(job))
         }
         @if !job.parameters.is_empty() { p { "Requested: " (visible_line(&words::request(&job.parameters))) } }
+        @if !job.effects.is_empty() { p { "Effects: " (visible_line(&job.effects.join("; "))) } }
         p .sentence {
             (sentence(job))
             @if let Some(other) = waits_for(job) { " " a href={ "/console/jobs/" (other) } { "View job " (other) } }

@@ -49,6 +49,7 @@ pub(super) fn start(name: &str, params: &mut Params) -> Result<Operation, Refusa
     Ok(Operation::InstanceStart(InstanceStart {
         instance: name.to_owned(),
         force: params.is_on("force")?,
+        ignore_ipolicy: params.is_on("ignore_ipolicy")?,
         hv_params: settings::take::<HvParams>(params, "hvparams")?,
         be_params: settings::take::<BeParams>(params, "beparams")?,
         restart_generation: None,

@@ -1,0 +1,256 @@
+//! Reduces each call of a plan to the few actions from which effects follow.
+
+use uuid::Uuid;
+
+use super::{EffectKind, JobEffect};
+use crate::{
+    calls::{
+        BackupCall, BackupImage, Call, GanetiCall, HostCall, Image, MasterCall, MirrorCall, NodeCall,
+        OffsiteCall, RemoteTask, Sync, VolumeCall,
+    },
+    names::{GenerationName, InstanceName, NodeName},
+    offsite::RemoteAccess,
+    spec::GuestSpec,
+    storage::VolumeRef,
+};
+
+/// One end of a copy.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum End<'a> {
+    Volume(Uuid),
+    Export(Uuid),
+    /// With its directory.
+    Generation(Uuid, &'a GenerationName),
+    /// Data of which the configuration has no record. The plan's origin describes it.
+    Outside,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Action<'a> {
+    StartGuest(&'a NodeName, &'a GuestSpec),
+    StopGuest(&'a NodeName, Uuid, &'a InstanceName),
+    RebootGuest(Uuid, &'a InstanceName),
+    /// Changes the devices or the resources of a running guest.
+    AdjustGuest(Uuid, &'a InstanceName),
+    /// Makes replicas follow a guest's disks.
+    Mirror(&'a InstanceName),
+    PowerOff(&'a NodeName),
+    /// Makes an empty volume, or installs an OS on one.
+    Erase(Uuid),
+    Delete(Uuid),
+    Copy(End<'a>, End<'a>),
+    /// Relies on two volumes being the same, without copying.
+    Pair(Uuid, Uuid),
+    /// Makes an existing volume part of an instance.
+    Adopt(&'a NodeName, &'a VolumeRef),
+    /// Deletes a volume that Muster does not own.
+    Discard(&'a NodeName, &'a VolumeRef),
+    DeleteBackup(End<'a>),
+    Remote(&'a RemoteAccess, &'a RemoteTask),
+    /// Has this effect, which concerns no instance.
+    Other(EffectKind, &'a Call),
+    /// Changes something for the sake of the plan's other calls and edits. It is an effect only in a plan that has no other,
+    /// such as the repair of a failed undo.
+    Support(&'a Call),
+}
+
+/// Returns what a call does; nothing if it only reads.
+pub(super) fn actions(call: &Call) -> Vec<Action<'_>> {
+    match call {
+        Call::Node(node, inner) => of_node(call, node, inner),
+        Call::Master(inner) => Vec::from_iter(of_master(call, inner)),
+    }
+}
+
+/// Returns the effects of the calls that concern neither a guest nor data.
+pub(super) fn cluster_effects(actions: &[Action<'_>], earlier: &[JobEffect]) -> Vec<JobEffect> {
+    let mut effects = Vec::new();
+    for action in actions {
+        if let Action::Other(kind, call) = action
+            && earlier.iter().all(|it| it.kind != *kind)
+        {
+            effects.push(JobEffect::new(*kind, call.text()));
+        }
+    }
+    if earlier.is_empty() && effects.is_empty() {
+        let text = |action: &Action<'_>| {
+            if let Action::Support(call) = action { call.text() } else { "clean up after a job".to_owned() }
+        };
+        let changing = actions.iter().filter(|action| !matches!(action, Action::Remote(..)));
+        effects.extend(changing.map(|action| JobEffect::new(EffectKind::ChangeCluster, text(action))));
+    }
+    effects.dedup();
+    effects
+}
+
+fn volume_copy<'a>(from: Uuid, to: Uuid) -> Action<'a> {
+    Action::Copy(End::Volume(from), End::Volume(to))
+}
+
+fn of_node<'a>(call: &'a Call, node: &'a NodeName, inner: &'a NodeCall) -> Vec<Action<'a>> {
+    let action = match inner {
+        NodeCall::DiskAbsent { .. }
+        | NodeCall::DiskPresent { .. }
+        | NodeCall::OsVerify { .. }
+        | NodeCall::ExportCheck { .. } => return Vec::new(),
+        NodeCall::DiskCreate { disk, .. } => Action::Erase(*disk),
+        NodeCall::DiskRemove { disk } => Action::Delete(disk.name),
+        NodeCall::Hotplug { instance, name, .. } => Action::AdjustGuest(*instance, name),
+        NodeCall::GuestStart { guest, .. } => Action::StartGuest(node, guest),
+        NodeCall::GuestStop { instance, name, .. } => Action::StopGuest(node, *instance, name),
+        NodeCall::GuestReboot { instance, name, .. } => Action::RebootGuest(*instance, name),
+        NodeCall::OsCreate { guest, context, .. } => {
+            let volumes = guest.disks.iter().filter(|disk| !disk.slot.is_some_and(|it| it.is_store()));
+            let volumes = volumes.map(|disk| disk.volume.name);
+            return match (&context.dumps, &context.image) {
+                (Some(_), _) => volumes.map(|it| Action::Copy(End::Outside, End::Volume(it))).collect(),
+                // An image is written to the first disk.
+                (None, Some(_)) => volumes.take(1).map(Action::Erase).collect(),
+                (None, None) => volumes.map(Action::Erase).collect(),
+            };
+        }
+        NodeCall::ExportRemove { export } => Action::DeleteBackup(End::Export(*export)),
+        NodeCall::DisksSnapshot { disks, .. } => {
+            return disks.iter().map(|(from, to)| volume_copy(*from, *to)).collect();
+        }
+        NodeCall::DiskOpen { .. }
+        | NodeCall::DiskClose { .. }
+        | NodeCall::DiskResize { .. }
+        | NodeCall::GuestResume { .. }
+        | NodeCall::OsRename { .. }
+        | NodeCall::ImagePublish { .. }
+        | NodeCall::ImageRemove { .. }
+        | NodeCall::ExportStage { .. }
+        | NodeCall::ExportPublish { .. }
+        | NodeCall::Migration(_) => Action::Support(call),
+        NodeCall::Mirror(inner) => return of_mirror(call, inner),
+        NodeCall::Volume(inner) => return of_volume(call, node, inner),
+        NodeCall::Backup(inner) => return of_backup(call, inner),
+        NodeCall::Ganeti(inner) => return of_ganeti(call, node, inner),
+    };
+    vec![action]
+}
+
+fn of_mirror<'a>(call: &'a Call, inner: &'a MirrorCall) -> Vec<Action<'a>> {
+    match inner {
+        MirrorCall::Clean { .. } | MirrorCall::Check { .. } | MirrorCall::Served { .. } => Vec::new(),
+        MirrorCall::Start { name, mirrors, sync, .. } => {
+            let links = mirrors.iter().map(|link| match sync {
+                Sync::Full => volume_copy(link.disk, link.copy),
+                Sync::Same | Sync::Unproven => Action::Pair(link.disk, link.copy),
+            });
+            links.chain([Action::Mirror(name)]).collect()
+        }
+        MirrorCall::Serve { .. }
+        | MirrorCall::Release { .. }
+        | MirrorCall::Trust { .. }
+        | MirrorCall::Stop { .. }
+        | MirrorCall::Revoke { .. } => vec![Action::Support(call)],
+    }
+}
+
+fn of_volume<'a>(call: &'a Call, node: &'a NodeName, inner: &'a VolumeCall) -> Vec<Action<'a>> {
+    match inner {
+        VolumeCall::CheckPool { .. } | VolumeCall::Locate { .. } => Vec::new(),
+        VolumeCall::Adopt { volumes } => volumes.iter().map(|volume| Action::Adopt(node, volume)).collect(),
+        VolumeCall::MoveStart(disks) => {
+            disks.volumes.iter().map(|(old, new)| volume_copy(*old, new.name)).collect()
+        }
+        VolumeCall::Disown { .. }
+        | VolumeCall::Activate { .. }
+        | VolumeCall::Deactivate { .. }
+        | VolumeCall::Share { .. }
+        | VolumeCall::Unshare { .. }
+        | VolumeCall::Fence { .. }
+        | VolumeCall::MoveCommit(_)
+        | VolumeCall::MoveAbort(_) => vec![Action::Support(call)],
+    }
+}
+
+fn of_backup<'a>(call: &'a Call, inner: &'a BackupCall) -> Vec<Action<'a>> {
+    match inner {
+        BackupCall::Verify { .. } | BackupCall::AwaitAgent { .. } => Vec::new(),
+        BackupCall::Snapshot { copies, .. } | BackupCall::Restore { copies, .. } => {
+            copies.iter().map(|copy| volume_copy(copy.from.name, copy.to.name)).collect()
+        }
+        BackupCall::Discard { copies, .. } => {
+            copies.iter().map(|copy| Action::Delete(copy.to.name)).collect()
+        }
+        BackupCall::Prune { directory, names } => {
+            names.iter().map(|name| Action::DeleteBackup(End::Generation(*directory, name))).collect()
+        }
+        BackupCall::Remote { remote, task } => vec![Action::Remote(remote, task)],
+        BackupCall::Capture { .. }
+        | BackupCall::Release { .. }
+        | BackupCall::Stage { .. }
+        | BackupCall::Publish { .. }
+        | BackupCall::DropLogs { .. } => vec![Action::Support(call)],
+    }
+}
+
+fn of_ganeti<'a>(call: &'a Call, node: &'a NodeName, inner: &'a GanetiCall) -> Vec<Action<'a>> {
+    match inner {
+        GanetiCall::Verify { .. } | GanetiCall::Probe { .. } => Vec::new(),
+        GanetiCall::Take { volumes, .. } => {
+            volumes.iter().map(|it| Action::Adopt(node, &it.volume)).collect()
+        }
+        GanetiCall::Discard { volume } => vec![Action::Discard(node, volume)],
+        GanetiCall::Retire { .. }
+        | GanetiCall::Restore { .. }
+        | GanetiCall::Resync { .. }
+        | GanetiCall::Return { .. }
+        | GanetiCall::Unlink { .. }
+        | GanetiCall::Receive { .. }
+        | GanetiCall::Abort { .. } => vec![Action::Support(call)],
+    }
+}
+
+/// Returns the data that an image is; `None` for checksums.
+fn end(image: &Image) -> Option<End<'_>> {
+    match image {
+        Image::Disk { disk } | Image::Backup(BackupImage::Changes { disk, .. }) => {
+            Some(End::Volume(disk.name))
+        }
+        Image::Export { export, .. } => Some(End::Export(*export)),
+        Image::Backup(BackupImage::Layer { directory, name, .. }) => Some(End::Generation(*directory, name)),
+        Image::Backup(
+            BackupImage::External { .. } | BackupImage::Remote { .. } | BackupImage::Dump { .. },
+        ) => Some(End::Outside),
+        Image::Backup(BackupImage::Checksums { .. } | BackupImage::Baseline { .. }) => None,
+    }
+}
+
+fn of_master<'a>(call: &'a Call, inner: &'a MasterCall) -> Option<Action<'a>> {
+    Some(match inner {
+        MasterCall::CopyImage { from, to, .. } => Action::Copy(end(from)?, end(to)?),
+        MasterCall::Fence { node, .. } => Action::PowerOff(node),
+        MasterCall::Host(
+            HostCall::CheckSilent { .. }
+            | HostCall::AwaitFreeze { .. }
+            | HostCall::CheckScripts { .. }
+            | HostCall::AwaitReady { .. },
+        ) => return None,
+        MasterCall::CaReplace | MasterCall::CaEnd | MasterCall::ClientSign { .. } => {
+            Action::Other(EffectKind::ChangeAccess, call)
+        }
+        MasterCall::Host(HostCall::RunScripts { .. })
+        | MasterCall::ImageDelete { .. }
+        | MasterCall::CaCreate { .. }
+        | MasterCall::CaRemove
+        | MasterCall::LocalNodeSign { .. }
+        | MasterCall::LocalNodeLeave
+        | MasterCall::PendingSign { .. }
+        | MasterCall::PendingWithdraw { .. }
+        | MasterCall::PendingDeliver { .. }
+        | MasterCall::CertificateRenew { .. }
+        | MasterCall::TakeAddress { .. }
+        | MasterCall::NodeLeave { .. }
+        | MasterCall::HandOver { .. }
+        | MasterCall::CandidateAdd { .. }
+        | MasterCall::CandidateRemove { .. } => Action::Other(EffectKind::ChangeCluster, call),
+        MasterCall::ImageFetch { .. }
+        | MasterCall::Offsite(OffsiteCall::SendConfiguration { .. } | OffsiteCall::RunDrillScripts { .. }) => {
+            Action::Support(call)
+        }
+    })
+}

@@ -1,0 +1,149 @@
+//! The source or destination of data, resolved to its owner. Scripts read these fields in the operation file.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::{
+    model::{Cluster, Export, Instance},
+    names::{InstanceName, NodeName, OsName},
+    offsite::RemoteAccess,
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DataKind {
+    /// The disks of an instance.
+    Disk,
+    /// The writes to a disk that its replica has missed.
+    Writes,
+    Snapshot,
+    /// A backup on a node or a remote.
+    Backup,
+    /// An export in a directory that the cluster does not manage.
+    Directory,
+    /// A file that a client has sent, such as a disk of an OVF package.
+    Upload,
+    /// A volume that belongs to no instance.
+    Volume,
+    /// The temporary guest of a restore drill.
+    Drill,
+    /// A backup of the cluster's configuration.
+    Configuration,
+    Remote,
+    /// A notification target.
+    Notification,
+}
+
+/// A place that holds data. Fields that do not apply, or are not known, are empty.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataLocation {
+    pub kind: DataKind,
+    /// The owner's present name, or its last known one.
+    pub instance: Option<InstanceName>,
+    pub instance_uuid: Option<Uuid>,
+    pub project: Option<String>,
+    /// The owner's tags. A backup also has those that its owner had at the time.
+    pub tags: BTreeSet<String>,
+    /// The image or OS definition from which the data was installed.
+    pub os: Option<OsName>,
+    /// The disk, snapshot, volume or target, or the ID of the backup.
+    pub name: Option<String>,
+    pub generation: Option<u32>,
+    pub node: Option<NodeName>,
+    pub remote: Option<String>,
+    /// The location of the remote, the path of the directory, or the receiver of notifications.
+    pub address: Option<String>,
+}
+
+impl DataLocation {
+    pub fn new(kind: DataKind) -> Self {
+        DataLocation {
+            kind,
+            instance: None,
+            instance_uuid: None,
+            project: None,
+            tags: BTreeSet::new(),
+            os: None,
+            name: None,
+            generation: None,
+            node: None,
+            remote: None,
+            address: None,
+        }
+    }
+
+    pub(in crate::ops) fn of_instance(
+        kind: DataKind,
+        cluster: &Cluster,
+        owner: &Instance,
+        node: &NodeName,
+    ) -> Self {
+        DataLocation {
+            instance: Some(owner.name.clone()),
+            instance_uuid: Some(owner.uuid),
+            project: Some(cluster.project_name(owner.project).to_owned()),
+            tags: owner.tags.to_texts().into_iter().collect(),
+            os: Some(owner.os.clone()),
+            node: Some(node.clone()),
+            ..DataLocation::new(kind)
+        }
+    }
+
+    /// Describes a backup on its node.
+    pub(in crate::ops) fn of_backup(cluster: &Cluster, export: &Export) -> Self {
+        let owner = cluster.owner_of(export);
+        let project = export.project.or(owner.map(|it| it.project)).and_then(|uuid| cluster.project(uuid));
+        let present_tags = owner.iter().flat_map(|it| it.tags.to_texts());
+        DataLocation {
+            instance: Some(owner.map_or(&export.instance, |it| &it.name).clone()),
+            instance_uuid: export.owner,
+            project: project.map(|it| it.name.to_string()),
+            tags: present_tags.chain(export.tags.to_texts()).collect(),
+            os: Some(export.os.clone()),
+            name: Some(export.uuid.to_string()),
+            generation: export.number(),
+            node: Some(export.node.clone()),
+            ..DataLocation::new(DataKind::Backup)
+        }
+    }
+
+    /// Returns the same data on a remote.
+    pub(in crate::ops) fn on_remote(self, remote: &RemoteAccess) -> Self {
+        let address = Some(String::from(remote.location.clone()));
+        DataLocation { node: None, remote: Some(remote.name.to_string()), address, ..self }
+    }
+
+    /// Describes it for people, such as `generation 2 of db1 on node3`.
+    pub fn text(&self) -> String {
+        let name = self.name.as_deref().unwrap_or_default();
+        let what = match (self.kind, self.generation) {
+            (DataKind::Disk, _) if name.is_empty() => "the disks".to_owned(),
+            (DataKind::Disk, _) => format!("disk {name}"),
+            (DataKind::Writes, _) => format!("the latest writes to disk {name}"),
+            (DataKind::Snapshot, _) => format!("snapshot {name}"),
+            (DataKind::Backup, Some(number)) => format!("generation {number}"),
+            (DataKind::Backup, None) if self.instance.is_some() => "the plain export".to_owned(),
+            (DataKind::Backup, None) if name.is_empty() => "expired backups".to_owned(),
+            (DataKind::Backup, None) => format!("backup {name}"),
+            (DataKind::Directory, _) => {
+                format!("the export in {}", self.address.as_deref().unwrap_or_default())
+            }
+            (DataKind::Upload, _) => "an uploaded file".to_owned(),
+            (DataKind::Volume, _) => format!("volume {name}"),
+            (DataKind::Drill, _) => "a temporary guest".to_owned(),
+            (DataKind::Configuration, _) => "the configuration".to_owned(),
+            (DataKind::Remote, _) => return format!("remote {}", self.remote.as_deref().unwrap_or_default()),
+            (DataKind::Notification, _) => format!("notification target {name}"),
+        };
+        let has_owner = !matches!(self.kind, DataKind::Directory | DataKind::Drill);
+        let owner = self.instance.as_ref().filter(|_| has_owner).map(|name| format!(" of {name}"));
+        let place = match (&self.remote, &self.node) {
+            (Some(remote), _) => format!(" on remote {remote}"),
+            (None, Some(node)) => format!(" on {node}"),
+            (None, None) => String::new(),
+        };
+        format!("{what}{}{place}", owner.unwrap_or_default())
+    }
+}
