@@ -53,7 +53,7 @@ pub(crate) fn cases() -> Vec<Case> {
 }
 
 /// The world that the case's configuration describes, without the files that its operation takes for lost.
-fn world_of(case: &Case) -> World {
+pub(crate) fn world_of(case: &Case) -> World {
     let mut world = World::of(case.cluster.as_ref(), &case.local);
     if let (Op::DisksRecreate(op), Some(cluster)) = (&case.op, &case.cluster) {
         let disks = &cluster.instances[&op.instance].disks;

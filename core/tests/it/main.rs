@@ -4,6 +4,7 @@ mod admission;
 mod cancel;
 mod copy_check;
 mod drive;
+mod effects;
 mod emptying;
 mod ended;
 mod ending;

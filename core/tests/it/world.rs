@@ -4,6 +4,7 @@
 
 mod backups;
 mod ganeti;
+mod inventory;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,6 +23,8 @@ use muster_core::{
     storage::VolumeRef,
 };
 use uuid::Uuid;
+
+pub(crate) use self::inventory::Holder;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct File {

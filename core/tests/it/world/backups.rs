@@ -13,7 +13,7 @@ use super::{Directory, File, World};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Backups {
-    generations: BTreeMap<GenerationName, Directory>,
+    pub(super) generations: BTreeMap<GenerationName, Directory>,
     captured: BTreeSet<Uuid>,
 }
 
