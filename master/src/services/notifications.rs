@@ -5,16 +5,30 @@ use std::sync::Arc;
 use muster_proto::v1::{self, notification_service_server::NotificationService};
 use tonic::{Request, Response, Status};
 
-use super::access::Call;
-use crate::leader::{notifications, state::LeaderState};
+use super::access::{Call, change_hooks};
+use crate::leader::{
+    notifications::{self, Target, Verb},
+    state::LeaderState,
+};
 
 pub(super) struct Notifications(pub(super) Arc<LeaderState>);
 
 type Answer = Result<Response<v1::TargetInfo>, Status>;
 
-fn audited_name(request: &Request<v1::TargetRequest>) -> Result<&str, Status> {
-    Call::of(request)?.audit(|entry| entry.target.clone_from(&request.get_ref().name));
-    Ok(&request.get_ref().name)
+impl Notifications {
+    async fn ask_guards(&self, call: &Call, name: &str, target: &Target, verb: Verb) -> Result<(), Status> {
+        let change = target.change(&*self.0.handle.cluster()?, name, verb);
+        change_hooks::ask(call, &change).await
+    }
+
+    /// Finds the target of a request, and asks the guards.
+    async fn approved(&self, request: &Request<v1::TargetRequest>, verb: Verb) -> Result<Target, Status> {
+        let (call, name) = (Call::of(request)?, &request.get_ref().name);
+        call.audit(|entry| entry.target.clone_from(name));
+        let target = self.0.notifier.get(name)?;
+        self.ask_guards(&call, name, &target, verb).await?;
+        Ok(target)
+    }
 }
 
 impl NotificationService for Notifications {
@@ -32,7 +46,10 @@ impl NotificationService for Notifications {
         call.audit(|entry| entry.target.clone_from(&request.get_ref().name));
         let mut changed = Vec::from_iter(request.get_ref().settings.keys().cloned());
         changed.sort();
-        let info = self.0.notifier.set(&self.0.handle, request.into_inner()).await?;
+        let request = request.into_inner();
+        let target = self.0.notifier.preview(&self.0.handle, &request)?;
+        self.ask_guards(&call, &request.name, &target, Verb::Set).await?;
+        let info = self.0.notifier.set(&self.0.handle, request, &target).await?;
         let shown = changed
             .iter()
             .map(|name| format!("{name}={}", info.settings.get(name).map_or("", String::as_str)));
@@ -41,11 +58,13 @@ impl NotificationService for Notifications {
     }
 
     async fn remove_target(&self, request: Request<v1::TargetRequest>) -> Answer {
-        self.0.notifier.remove(&self.0.handle, audited_name(&request)?).await.map(Response::new)
+        self.approved(&request, Verb::Remove).await?;
+        self.0.notifier.remove(&self.0.handle, &request.get_ref().name).await.map(Response::new)
     }
 
     async fn test_target(&self, request: Request<v1::TargetRequest>) -> Answer {
-        notifications::test(&self.0.notifier, &self.0.handle, audited_name(&request)?)
+        let target = self.approved(&request, Verb::Test).await?;
+        notifications::test(&self.0.notifier, &self.0.handle, &request.get_ref().name, target)
             .await
             .map(Response::new)
     }

@@ -161,8 +161,9 @@ pub(crate) async fn test(
     notifier: &Notifier,
     handle: &ClusterHandle,
     name: &str,
+    target: Target,
 ) -> Result<v1::TargetInfo, Status> {
-    let (cluster, target) = (handle.cluster()?, notifier.get(name)?);
+    let cluster = handle.cluster()?;
     let message =
         Message::notice(&cluster, "test", Uuid::new_v4().simple(), &format!("test of target {name}"));
     let sent = send(handle, &cluster, &target, &[message]).await;

@@ -3,6 +3,7 @@
 //! The ring of problem events is the only queue. Each target has a stored position in it, which advances after a
 //! delivery. So a new master repeats at most one message per target, and a dead target holds up nothing else.
 
+mod change;
 mod delivery;
 mod hooks;
 mod mail;
@@ -13,6 +14,7 @@ mod webhook;
 
 pub use self::target::Target;
 pub(crate) use self::{
+    change::Verb,
     delivery::{keep, test},
     notifier::Notifier,
 };

@@ -65,6 +65,22 @@ fn check_new_name(name: &str, all: &BTreeMap<String, Target>) -> Result<(), Stri
     }
 }
 
+/// Applies a request to a new target, or to a copy of the one that it names.
+fn requested(
+    handle: &ClusterHandle,
+    all: &BTreeMap<String, Target>,
+    request: &v1::SetTargetRequest,
+) -> Result<Target, Status> {
+    let (cluster, v1::SetTargetRequest { name, kind, settings }) = (handle.cluster()?, request);
+    let (verb, base) = if kind.is_empty() {
+        ("modify", Ok(all.get(name).cloned().ok_or_else(|| unknown(name, all))?))
+    } else {
+        ("add", check_new_name(name, all).and_then(|()| Target::new(kind, events(handle))))
+    };
+    let target = base.and_then(|it| it.with(&cluster, settings.clone()));
+    target.map_err(|why| Status::invalid_argument(format!("cannot {verb} target {name:.80}: {why}")))
+}
+
 impl Notifier {
     pub(crate) fn load(records: &Records, store: PathBuf) -> Result<Self, ValueError> {
         let (targets, positions) =
@@ -78,7 +94,7 @@ impl Notifier {
         lock(&self.attempts).clear();
     }
 
-    pub(super) fn get(&self, name: &str) -> Result<Target, Status> {
+    pub(crate) fn get(&self, name: &str) -> Result<Target, Status> {
         let all = self.targets.get();
         all.get(name).cloned().ok_or_else(|| unknown(name, &all))
     }
@@ -110,27 +126,36 @@ impl Notifier {
         v1::TargetInfo { name: name.to_owned(), kind, settings, delivered_ms, failures, error }
     }
 
+    /// Returns the target that a request would leave.
+    pub(crate) fn preview(
+        &self,
+        handle: &ClusterHandle,
+        request: &v1::SetTargetRequest,
+    ) -> Result<Target, Status> {
+        requested(handle, &self.targets.get(), request)
+    }
+
+    /// Carries out a request, provided that it still leaves the target that the guards have seen.
     pub(crate) async fn set(
         &self,
         handle: &ClusterHandle,
         request: v1::SetTargetRequest,
+        approved: &Target,
     ) -> Result<v1::TargetInfo, Status> {
-        let (cluster, v1::SetTargetRequest { name, kind, settings }) = (handle.cluster()?, request);
+        let (cluster, name) = (handle.cluster()?, &request.name);
         let change = |all: &mut BTreeMap<String, Target>| {
-            let (verb, base) = if kind.is_empty() {
-                ("modify", Ok(all.get(&name).cloned().ok_or_else(|| unknown(&name, all))?))
-            } else {
-                ("add", check_new_name(&name, all).and_then(|()| Target::new(&kind, events(handle))))
-            };
-            let target = base.and_then(|it| it.with(&cluster, settings));
-            let target = target
-                .map_err(|why| Status::invalid_argument(format!("cannot {verb} target {name:.80}: {why}")))?;
+            let target = requested(handle, all, &request)?;
+            if target.shown(&cluster) != approved.shown(&cluster) {
+                return Err(Status::aborted(format!(
+                    "target {name} was changed while the hooks ran; try again"
+                )));
+            }
             all.insert(name.clone(), target.clone());
             Ok(target)
         };
         let target = self.targets.update(handle, change).await?;
         self.retry_now(&target);
-        Ok(self.info(&cluster, &name, &target))
+        Ok(self.info(&cluster, name, &target))
     }
 
     pub(crate) async fn remove(&self, handle: &ClusterHandle, name: &str) -> Result<v1::TargetInfo, Status> {

@@ -73,8 +73,7 @@ pub(crate) async fn ask(
         tracing::warn!(instance = %instance.name, directory, "{}", visible_line(warning));
     }
     if !verdict.objections.is_empty() {
-        let all = Vec::from_iter(verdict.objections.iter().map(objection_text)).join("; ");
-        let why = format!("denied by {directory} on {}", shortened(&all, DENIAL_CHARS_MAX));
+        let why = format!("denied by {directory} on {}", denial_text(&verdict.objections));
         return Err(Status::permission_denied(failed(&why)));
     }
     verdict.master_unasked.map_or(Ok(()), |why| Err(Status::failed_precondition(failed(&why))))
@@ -105,6 +104,11 @@ async fn lacks_directory(handle: &ClusterHandle, node: &NodeName) -> bool {
     node.list_hooks().await.is_ok_and(|listed| {
         listed.failure.is_none() && listed.directories.iter().all(|it| it.name != directory)
     })
+}
+
+/// Names the nodes and scripts that have denied, briefly enough for a status.
+pub(super) fn denial_text(objections: &[Objection]) -> String {
+    shortened(&Vec::from_iter(objections.iter().map(objection_text)).join("; "), DENIAL_CHARS_MAX)
 }
 
 fn objection_text(objection: &Objection) -> String {

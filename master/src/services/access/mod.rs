@@ -6,11 +6,12 @@
 //! | `authenticate`, `oidc` | from certificates, Unix users, tokens and sessions to a caller with rights |
 //! | `call` | what a handler knows of its caller, and the configuration as that caller sees it |
 //! | `audit` | entries for what is not a job |
-//! | `console_hooks` | `instance-console-pre.d` |
+//! | `console_hooks`, `change_hooks` | the guards of what is not a job: consoles, and targets and silences |
 
 mod audit;
 pub(crate) mod authenticate;
 mod call;
+pub(crate) mod change_hooks;
 pub(crate) mod console_hooks;
 mod guard;
 pub(crate) mod oidc;

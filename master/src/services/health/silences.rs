@@ -1,9 +1,11 @@
-//! Adds and removes silences. They are not jobs, so they work while the queue is paused.
+//! Adds and removes silences. They are not jobs, so they work while the queue is paused, but they ask the guards.
 
 use muster_core::{
+    engine::DirectChange,
     hooks::timestamp,
     model::Cluster,
     names::{self, InstanceName},
+    ops::{EffectKind, JobEffect},
     problems::Silence,
     text::{duration, visible_line},
     verify::VerifyCode,
@@ -14,7 +16,7 @@ use tonic::Status;
 
 use crate::{
     leader::{problems::Silences, state::LeaderState},
-    services::access::Call,
+    services::access::{Call, change_hooks},
 };
 
 const SILENCES_MAX: usize = 1_000;
@@ -81,6 +83,7 @@ pub(super) async fn add(
 ) -> Result<v1::Silence, Status> {
     let cluster = term.handle.cluster()?;
     let new = parse(term, &cluster, request).map_err(Status::invalid_argument)?;
+    change_hooks::ask(call, &described("OP_SILENCE_ADD", "add", to_wire(&cluster, &new))).await?;
     let change = |Silences { last_id, all }: &mut Silences| {
         let is_same = |it: &Silence| {
             (it.code, &it.object_type, it.instance) == (new.code, &new.object_type, new.instance)
@@ -100,12 +103,39 @@ pub(super) async fn add(
 
 pub(super) async fn remove(term: &LeaderState, call: &Call, id: u64) -> Result<v1::Silence, Status> {
     let cluster = term.handle.cluster()?;
-    let change = |Silences { all, .. }: &mut Silences| {
+    let find = |all: &[Silence]| {
         let index = all.iter().position(|it| it.id == id && it.until_ms > wall_clock_ms());
-        let index = index.ok_or_else(|| Status::not_found(format!("there is no silence {id}")))?;
+        index.ok_or_else(|| Status::not_found(format!("there is no silence {id}")))
+    };
+    let known = term.problems.silences.get().all.clone();
+    change_hooks::ask(
+        call,
+        &described("OP_SILENCE_REMOVE", "remove", to_wire(&cluster, &known[find(&known)?])),
+    )
+    .await?;
+    let change = |Silences { all, .. }: &mut Silences| {
+        let index = find(all)?;
         Ok(audited(call, to_wire(&cluster, &all.remove(index))))
     };
     term.problems.silences.update(&term.handle, change).await
+}
+
+/// Describes a change for the guards.
+fn described(op_id: &'static str, verb: &str, silence: v1::Silence) -> DirectChange {
+    let v1::Silence { code, object_type, object, until_ms, reason, .. } = silence;
+    let request = [
+        ("code", code),
+        ("object_type", object_type),
+        ("object", object.clone()),
+        ("until", timestamp(until_ms)),
+    ];
+    DirectChange {
+        op_id,
+        target: object,
+        request: request.map(|(name, value)| (name.to_owned(), value)).into(),
+        reason,
+        effects: vec![JobEffect::new(EffectKind::ChangeCluster, format!("{verb} a silence"))],
+    }
 }
 
 fn audited(call: &Call, it: v1::Silence) -> v1::Silence {
