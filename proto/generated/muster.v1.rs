@@ -10829,6 +10829,15 @@ pub mod placement_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreviewResponse {
+    /// The kinds of its effects, for example destroy-data.
+    #[prost(string, repeated, tag = "1")]
+    pub kinds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// As imperative phrases; at most ten of a kind.
+    #[prost(string, repeated, tag = "2")]
+    pub effects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitRequest {
     #[prost(message, optional, tag = "1")]
@@ -12737,6 +12746,31 @@ pub mod operation_service_client {
                 .insert(GrpcMethod::new("muster.v1.OperationService", "Submit"));
             self.inner.unary(req, path, codec).await
         }
+        /// Says what a job would do if it were submitted now. It asks no node and no hook, and creates no job. Since 0.4.0.
+        pub async fn preview(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SubmitRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.OperationService/Preview",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.OperationService", "Preview"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -12756,6 +12790,11 @@ pub mod operation_service_server {
             &self,
             request: tonic::Request<super::SubmitRequest>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>> + std::marker::Send;
+        /// Says what a job would do if it were submitted now. It asks no node and no hook, and creates no job. Since 0.4.0.
+        fn preview(
+            &self,
+            request: tonic::Request<super::SubmitRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::PreviewResponse>, tonic::Status>> + std::marker::Send;
     }
     /// Clients built on gRPC's C core (Python, Ruby, C++) must set `grpc.default_authority` on the master's unix socket.
     #[derive(Debug)]
@@ -12864,6 +12903,51 @@ pub mod operation_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SubmitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.OperationService/Preview" => {
+                    #[allow(non_camel_case_types)]
+                    struct PreviewSvc<T: OperationService>(pub Arc<T>);
+                    impl<
+                        T: OperationService,
+                    > tonic::server::UnaryService<super::SubmitRequest>
+                    for PreviewSvc<T> {
+                        type Response = super::PreviewResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SubmitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as OperationService>::preview(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PreviewSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

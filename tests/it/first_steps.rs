@@ -109,7 +109,7 @@ fn sizes_that_lack_their_unit_get_a_warning() {
 }
 
 /// Runs `gnt` on a terminal, and types an answer.
-fn answering(cluster: &Cluster, line: &str, answer: &str) -> Output {
+pub(crate) fn answering(cluster: &Cluster, line: &str, answer: &str) -> Output {
     let gnt = cluster.gnt_command(&[""; 0]);
     let mut script = Command::new("script");
     script.args(["-qec", &format!("{} {line}", gnt.get_program().display()), "/dev/null"]);
@@ -131,7 +131,7 @@ fn deletions_ask_on_a_terminal_and_only_there() {
         (
             "instance modify --disk add:size=2M web1",
             "instance modify --disk 1:remove web1",
-            "disk 1 of instance web1",
+            "destroy disk 1 of web1",
         ),
     ] {
         cluster.ok(create);

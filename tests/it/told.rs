@@ -63,10 +63,11 @@ fn a_short_name_is_written_out() {
     let gnt = devcluster_program().with_file_name("gnt");
     let line = format!("{} instance remove web", gnt.display());
     terminal.args(["-qec", &line, "/dev/null"]).env("MUSTER_SOCKET", cluster.socket());
-    start(terminal, "n\n")
-        .finish()
-        .exits(1)
-        .says(&["This removes instance web.example.org and its disks. [y/N]"]);
+    start(terminal, "n\n").finish().exits(1).says(&[
+        "This removes instance web.example.org and its disks. It will:",
+        "remove web.example.org",
+        "Continue? [y/N]",
+    ]);
     cluster.gnt("instance start we").exits(1).says(&["there is no instance we"]);
     cluster.ok("instance add -t diskless -n node1 -o none --no-start web.example.com");
     let several = "there is no instance web; it may be short for web.example.com or web.example.org";

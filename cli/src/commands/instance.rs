@@ -5,7 +5,6 @@ mod resync;
 
 use muster_client::{Master, answer};
 use muster_core::{
-    devices::DeviceChange,
     names::{InstanceName, NodeName},
     ops::{
         CloneSource, DiskGrow, DisksActivate, DisksDeactivate, DisksRecreate, DisksReplace, InstanceAdd,
@@ -119,7 +118,7 @@ fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
             OperationBatch::deferred(Deferred::Batch(file, placement.into(), project), operation)
         }
         InstanceOperation::Remove { name, force, timeout, operation } => {
-            let subject = Subject::Removed(name.clone());
+            let subject = Subject::Instance(name.clone());
             let question = format!("This removes instance {name} and its disks.");
             let remove = InstanceRemove { instance: name, shutdown_timeout_s: timeout.seconds };
             OperationBatch::one(remove, operation).after(question, force).about(subject)
@@ -139,14 +138,10 @@ fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
 }
 
 fn modify(changes: InstanceChanges, flags: OperationFlags) -> Result<OperationBatch, Failure> {
-    let removed = Vec::from_iter(changes.disks.iter().filter_map(|change| match change {
-        DeviceChange::Remove { device } => Some(device.to_string()),
-        DeviceChange::Add { .. } | DeviceChange::Modify { .. } => None,
-    }));
-    let (name, force) = (changes.names[0].clone(), changes.force || removed.is_empty());
-    let question = format!("This removes disk {} of instance {name}; its data is lost.", removed.join(", "));
+    let (name, force) = (changes.names[0].clone(), changes.force);
+    let question = format!("This change of instance {name} may lose data.");
     Ok(OperationBatch::all(hardware::modify(changes)?, flags)
-        .on_terminal_after(question, force)
+        .on_terminal_before_loss(question, force)
         .about(Subject::Instance(name)))
 }
 

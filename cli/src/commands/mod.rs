@@ -12,6 +12,7 @@ mod confirm;
 mod console;
 mod deferred;
 mod fetch_config;
+mod forecast;
 mod grant;
 mod group;
 mod hardware;

@@ -14,6 +14,7 @@ use serde_json::json;
 use super::{
     confirm::{confirm, confirm_unless, is_asked, is_interactive},
     deferred::Deferred,
+    forecast::Forecast,
     old_master,
     workflow::Workflow,
 };
@@ -39,6 +40,8 @@ pub(super) struct OperationBatch {
     pub(super) flags: OperationFlags,
     /// What the operator must confirm before, and whether that was done by a flag.
     question: Option<(String, bool)>,
+    /// Whether the question is asked only if the jobs would destroy data.
+    asks_only_for_loss: bool,
     /// The instances and nodes that the question names.
     subjects: Vec<Subject>,
     /// The source of further operations.
@@ -53,8 +56,6 @@ pub(super) struct OperationBatch {
 #[derive(Debug, Clone)]
 pub(super) enum Subject {
     Instance(InstanceName),
-    /// An instance whose snapshots the prompt must list too.
-    Removed(InstanceName),
     Node(NodeName),
 }
 
@@ -66,6 +67,7 @@ impl OperationBatch {
             followers: Vec::new(),
             flags,
             question: None,
+            asks_only_for_loss: false,
             subjects: Vec::new(),
             deferred: None,
             workflow: None,
@@ -85,6 +87,7 @@ impl OperationBatch {
             followers: Vec::new(),
             flags,
             question: None,
+            asks_only_for_loss: false,
             subjects: Vec::new(),
             deferred: None,
             workflow: None,
@@ -130,6 +133,11 @@ impl OperationBatch {
         self.after(question, force || !is_interactive())
     }
 
+    /// Asks on a terminal, if the jobs would destroy data.
+    pub(super) fn on_terminal_before_loss(self, question: impl Into<String>, force: bool) -> Self {
+        OperationBatch { asks_only_for_loss: true, ..self.on_terminal_after(question, force) }
+    }
+
     /// The question names this: whoever answers reads its full name.
     pub(super) fn about(mut self, subject: Subject) -> Self {
         self.subjects.push(subject);
@@ -142,16 +150,7 @@ pub(super) async fn carry_out(
     connection: &ConnectionFlags,
     mut asked: OperationBatch,
 ) -> Result<(), Failure> {
-    if let Some((question, force)) = &asked.question {
-        let mut question = question.clone();
-        if !asked.subjects.is_empty() && is_asked(*force, &asked.flags) {
-            let master = Master::connect(connection).await?;
-            for subject in &asked.subjects {
-                question = with_full_name(&master, &question, subject).await?;
-            }
-        }
-        confirm(&question, *force, &asked.flags)?;
-    }
+    ask(connection, &asked).await?;
     let master = Master::connect(connection).await?;
     if let Some((question, flag)) = asked.resolve(&master).await?.zip(asked.missing_flag) {
         confirm_unless(flag, &question, false, &asked.flags)?;
@@ -165,20 +164,31 @@ pub(super) async fn carry_out(
     run_all(&master, asked.operations, asked.followers, &asked.flags).await
 }
 
+/// Asks the batch's question. A person also reads what the master says the jobs would do.
+async fn ask(connection: &ConnectionFlags, asked: &OperationBatch) -> Result<(), Failure> {
+    let Some((question, force)) = &asked.question else { return Ok(()) };
+    let mut question = question.clone();
+    if is_asked(*force, &asked.flags) {
+        let master = Master::connect(connection).await?;
+        for subject in &asked.subjects {
+            question = with_full_name(&master, &question, subject).await?;
+        }
+        let forecast = Forecast::ask(&master, &asked.operations, &asked.flags).await;
+        if asked.asks_only_for_loss && !forecast.may_destroy_data {
+            return Ok(());
+        }
+        question = forecast.added_to(&question);
+    }
+    confirm(&question, *force, &asked.flags)
+}
+
 /// The question with the name that the master knows in the place of the one that was typed.
 async fn with_full_name(master: &Master, question: &str, subject: &Subject) -> Result<String, Failure> {
-    let mut question = question.to_owned();
     let (kind, typed, known) = match subject {
-        Subject::Instance(typed) | Subject::Removed(typed) => {
+        Subject::Instance(typed) => {
             let request =
                 v1::ListInstancesRequest { names: vec![typed.to_string()], live: false, ask_agents: false };
             let listed = answer(master.queries().list_instances(request)).await?;
-            let snapshots = Vec::from_iter(
-                listed.instances.iter().flat_map(|it| &it.snapshots).map(|it| it.name.as_str()),
-            );
-            if matches!(subject, Subject::Removed(_)) && !snapshots.is_empty() {
-                question += &format!(" Its snapshots are removed too: {}.", snapshots.join(", "));
-            }
             ("instance", typed.as_str(), listed.instances.into_iter().next().map(|instance| instance.name))
         }
         Subject::Node(typed) => {

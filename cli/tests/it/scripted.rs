@@ -121,6 +121,10 @@ impl Drop for Master {
 struct Service(Arc<Mutex<Script>>);
 
 impl operation_service_server::OperationService for Service {
+    async fn preview(&self, _: Request<SubmitRequest>) -> Result<Response<v1::PreviewResponse>, Status> {
+        Err(Status::unimplemented("as a master of 0.3.0 answers"))
+    }
+
     async fn submit(&self, request: Request<SubmitRequest>) -> Result<Response<SubmitResponse>, Status> {
         let request = request.into_inner();
         let mut script = self.0.lock().unwrap();

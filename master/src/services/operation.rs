@@ -77,6 +77,23 @@ impl OperationService for Operations {
             master.term.handle.ask(|reply| driver::Command::Submit(Box::new(request), reply)).await?;
         Ok(Response::new(v1::SubmitResponse { job_id: result.map_err(|why| refused(&why))? }))
     }
+
+    async fn preview(
+        &self,
+        request: Request<v1::SubmitRequest>,
+    ) -> Result<Response<v1::PreviewResponse>, Status> {
+        let (call, term) = (Call::of(&request)?, &self.0.term);
+        let mut submit = convert::operation::submit(request.into_inner(), &call.host(&self.0.config.name))?;
+        authorize(term, &call, &mut submit).await?;
+        let summary =
+            admission::effects(term, &submit.op).map_err(|status| refusal_for(&call, &submit.op, status))?;
+        let mut effects = summary.lines;
+        call.conceal(&submit.op.target(), &mut effects);
+        Ok(Response::new(v1::PreviewResponse {
+            kinds: summary.kinds.iter().map(ToString::to_string).collect(),
+            effects,
+        }))
+    }
 }
 
 /// Names the operation's target as the object of a refusal that names none.

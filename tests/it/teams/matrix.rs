@@ -44,7 +44,7 @@ const RULES: [(Rule, &str); 7] = [
          GetStatus WatchEvents",
     ),
     (Rule::Read, "GetJob FollowJob"),
-    (Rule::Use, "Submit PlanChange CancelJob RetryJob InstanceConsole InstanceScreen GetInstanceLog"),
+    (Rule::Use, "Submit Preview PlanChange CancelJob RetryJob InstanceConsole InstanceScreen GetInstanceLog"),
     (
         Rule::ClusterReader,
         "GetQueue ListJobFilters GetWatcher CompareWithNodes PlanBalance GetCapacity ExportState \
@@ -157,7 +157,9 @@ fn every_method_follows_its_rule_and_shows_nothing_of_another_project() {
         let rule = RULES.iter().find(|(_, names)| lists(names, method) || lists(names, service));
         let rule = rule.unwrap_or_else(|| panic!("{path} has no rule in this test")).0;
         let message = match rule {
-            Rule::Use if method == "Submit" => submission(ops::InstanceStart::new(label("web1")).into()),
+            Rule::Use if service == "OperationService" => {
+                submission(ops::InstanceStart::new(label("web1")).into())
+            }
             Rule::Use if method == "PlanChange" => plan_request(cluster.instance("crimson1").uuid),
             Rule::Read | Rule::Use if service == "JobService" => {
                 v1::GetJobRequest { id: job }.encode_to_vec()

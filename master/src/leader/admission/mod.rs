@@ -21,6 +21,6 @@ mod subject;
 pub(crate) use self::protocol::check_candidates;
 pub(crate) use self::{
     run::{admit, admit_queued},
-    subject::repair,
+    subject::{effects, repair},
 };
 pub(crate) use super::patience::Patience;

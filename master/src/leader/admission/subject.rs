@@ -2,10 +2,12 @@
 
 use muster_core::{
     model::{Cluster, Instance},
-    ops::{CheckInput, Op, Plan, Preview, Refusal, Repair, SubmitContext},
+    ops::{CheckInput, EffectSummary, JobEffects, Op, Plan, Preview, Refusal, Repair, SubmitContext},
     placement::Hosts,
 };
 use muster_host::wall_clock_ms;
+use muster_proto::transport::unmet;
+use tonic::Status;
 use uuid::Uuid;
 
 use super::Patience;
@@ -52,6 +54,17 @@ impl<'a> Subject<'a> {
     pub(super) fn is_open(&self) -> bool {
         self.op.open_roles(self.cluster).is_some()
     }
+}
+
+/// Returns the effects that an operation would have now. It asks no node.
+pub(crate) fn effects(term: &LeaderState, op: &Op) -> Result<EffectSummary, Status> {
+    let cluster = term.handle.cluster()?;
+    let subject = Subject::new(term, &cluster, &term.hosts(), op, Patience::NORMAL);
+    let preview = subject.preview.map_err(unmet)?;
+    let plan = preview
+        .plan()
+        .ok_or_else(|| Status::unavailable("its effects depend on the nodes that placement chooses"))?;
+    Ok(JobEffects::of(&cluster, plan).summary())
 }
 
 /// Returns the failed undos of the job that a repair names.

@@ -48,7 +48,7 @@ fn recorded(path: &str) -> Recorded {
         ("Login" | "Logout" | "ReportLogin", _) => Recorded::All,
         (
             "ListPending" | "CheckImageName" | "SearchAudit" | "ListTargets" | "ListRemoteBackups"
-            | "PlanChange" | "PlanOvfImport",
+            | "PlanChange" | "Preview" | "PlanOvfImport",
             _,
         )
         | (_, None | Some(Need::Cluster(ClientRole::Reader) | Need::Somewhere(ClientRole::Reader))) => {

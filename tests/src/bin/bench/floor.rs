@@ -25,6 +25,13 @@ impl OperationService for Serving {
     async fn submit(&self, _request: Request<SubmitRequest>) -> Result<Response<SubmitResponse>, Status> {
         Ok(Response::new(SubmitResponse { job_id: 1 }))
     }
+
+    async fn preview(
+        &self,
+        _request: Request<SubmitRequest>,
+    ) -> Result<Response<muster_proto::v1::PreviewResponse>, Status> {
+        Err(Status::unimplemented("the benchmark only submits"))
+    }
 }
 
 /// Serves on a free port, which is written to standard output, until it is killed.
