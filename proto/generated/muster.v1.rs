@@ -12445,6 +12445,26 @@ pub struct InstanceApply {
     /// The present name, if the description has a new one.
     #[prost(string, optional, tag = "5")]
     pub rename_from: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "6")]
+    pub expected_changes: ::core::option::Option<ExpectedChanges>,
+    /// The lists that the client has edited into the described ones, with one entry for each present device. An unedited entry
+    /// keeps its device, and a deleted key other than size, pool and mac returns to its default. If the devices do not match
+    /// such a list, a change of them is refused with "conflict".
+    #[prost(message, optional, tag = "7")]
+    pub previous_disks: ::core::option::Option<DeviceList>,
+    #[prost(message, optional, tag = "8")]
+    pub previous_nics: ::core::option::Option<DeviceList>,
+}
+/// The limit of a job that applies a description. PlanChange puts it into the job that it returns. A job that would do more
+/// is refused with "conflict" before its first step. Without it, a job removes whatever differences it finds.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpectedChanges {
+    /// An opaque fingerprint of each difference in the plan.
+    #[prost(string, repeated, tag = "1")]
+    pub differences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the plan stops or restarts a running guest.
+    #[prost(bool, tag = "2")]
+    pub restarts: bool,
 }
 /// The desired state of an instance; see docs/desired-state.md. Whatever is unset, including the keys that a map or a device
 /// omits, is neither compared nor changed, and gets its default in a new instance.
@@ -12521,6 +12541,8 @@ pub struct NetworkApply {
     pub absent: bool,
     #[prost(string, optional, tag = "3")]
     pub rename_from: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "4")]
+    pub expected_changes: ::core::option::Option<ExpectedChanges>,
 }
 /// The desired state of a network. Whatever is unset is neither compared nor changed.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -19216,7 +19238,7 @@ pub struct ChangePlan {
     #[prost(message, optional, tag = "7")]
     pub refusal: ::core::option::Option<PlanRefusal>,
     /// The job to submit. Its precondition has the UUID of an existing object and, if an update destroys data, its serial
-    /// number. Add a request_id, and dry_run if wanted.
+    /// number. Its expected_changes keep it within this plan. Add a request_id, and dry_run if wanted.
     #[prost(message, optional, tag = "8")]
     pub submit: ::core::option::Option<SubmitRequest>,
     /// The object as it is now; unset if it does not exist. A description has every field but user_data, in canonical form,

@@ -116,6 +116,40 @@ def test_a_destructive_plan_removes_only_the_disks_that_it_showed(cluster, admin
     assert (raised.value.reason, len(current(admin, "shown").disks)) == ("conflict", 3)
 
 
+def test_conversions_and_moves_need_no_permission_to_lose_data(cluster, admin):
+    create(admin, "moved", disk_template="file", disks=[{"size": "4M"}], node="node1", running=False)
+    for edit in [{"node": "node2"}, {"disk_template": "mirror"}, {"disk_template": "file"}]:
+        plan = admin.plan_instance({"name": "moved"} | edit)
+        assert (plan.action, plan.restarts, plan.destroys_data) == ("update", False, False), plan.refusal
+        admin.apply(plan)
+
+
+def test_a_job_is_refused_if_it_would_change_more_than_its_plan(cluster, admin):
+    create(admin, "bounded")
+    admin.apply(admin.plan_network({"name": "bounded", "subnet": "203.0.113.0/24"}))
+    for kind, plan, edit in [
+        ("instance", admin.plan_instance, {"notes": "x"}),
+        ("network", admin.plan_network, {"dns": ["192.0.2.53"]}),
+    ]:
+        described = {"name": "bounded", "tags": []} | edit
+        planned = plan(described)
+        cluster.gnt(f"{kind} add-tags bounded late")
+        with pytest.raises(muster.Refused, match="would now change tags: plan again") as raised:
+            admin.apply(planned)
+        assert (raised.value.reason, list(raised.value.job.child_jobs)) == ("conflict", [])
+        # A client that writes its own request is not limited.
+        getattr(planned.submit.operation, f"{kind}_apply").ClearField("expected_changes")
+        admin.apply(planned)
+        assert plan(described).action == "none"
+
+
+def test_a_nic_stays_isolated_if_a_team_deletes_its_keys(cluster, admin):
+    with muster.connect(cluster.sockets, token_file=cluster.team("green")["MUSTER_TOKEN_FILE"]) as team:
+        previous = {"nics": [{"mode": "user", "restrict": "true"}]}
+        create(team, "green1", **previous)
+        assert team.plan_instance({"name": "green1", "nics": [{}]}, previous=previous).action == "none"
+
+
 def test_a_plan_warns_of_a_restart_that_a_failed_application_left_out(cluster, admin):
     create(admin, "unrestarted")
     described = {"name": "unrestarted", "memory": "96M"}

@@ -138,7 +138,9 @@ async fn admit(term: &LeaderState, request: &mut driver::Request) -> Result<Find
 fn digest(call: &Call, submit: &Submit) -> Uuid {
     // A certificate can have the name of a local user.
     let is_certificate = call.who.caller.kind == CallerKind::Certificate;
-    let request = encode(&(is_certificate, &submit.op, submit.dry_run, &submit.depends, submit.precondition));
+    // A program that has crashed makes a new plan, and repeats its request ID.
+    let op = submit.op.clone().without_expected_changes();
+    let request = encode(&(is_certificate, &op, submit.dry_run, &submit.depends, submit.precondition));
     Uuid::new_v5(&Uuid::nil(), request.as_ref())
 }
 

@@ -57,6 +57,8 @@ fn omissions(omitted: Value) -> Vec<(String, Value)> {
 fn as_typed(op: &Op, fields: &mut Map<String, Value>) {
     // It is the target.
     fields.remove("subject");
+    // They describe the instance before the job.
+    fields.retain(|name, _| name != "previous_disks" && name != "previous_nics");
     fields.retain(|name, value| name != "secret_sha256" && (name != "lifetime_ms" || value != 0));
     if let Some(Value::Object(provider)) = fields.get_mut("provider") {
         provider.remove("ca_pem");

@@ -76,13 +76,20 @@ class Client:
         allow_restart: bool = False,
         allow_data_loss: bool = False,
         uuid: str | None = None,
+        previous: Mapping[str, object] | None = None,
     ) -> v1.ChangePlan:
-        """Has the master compare an instance with a description. With `uuid`, another name means a rename."""
+        """Has the master compare an instance with a description. With `uuid`, another name means a rename.
+
+        `previous` is the description before an edit. Keys that the edit deleted from a device return to their defaults.
+        """
+        before = to_message(v1.InstanceDescription, previous or {})
         change = v1.InstanceApply(
             description=to_message(v1.InstanceDescription, description),
             absent=absent,
             allow_restart=allow_restart,
             allow_data_loss=allow_data_loss,
+            previous_disks=before.disks if before.HasField("disks") else None,
+            previous_nics=before.nics if before.HasField("nics") else None,
         )
         return self.query(v1.DesiredStateService.PlanChange, v1.PlanChangeRequest(instance=change, uuid=uuid))
 

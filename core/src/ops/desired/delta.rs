@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{
     cloud_init::{CloudInitChange, SshKey},
-    model::{Cluster, Instance},
-    ops::{InstanceApply, Op},
+    model::Instance,
+    ops::{CheckInput, InstanceApply, Op},
     tags::TagObject,
 };
 
@@ -26,7 +26,8 @@ pub(super) struct Delta {
 
 impl Delta {
     /// Without an instance, all that is described differs.
-    pub(super) fn of(cluster: &Cluster, instance: Option<&Instance>, op: &InstanceApply) -> Self {
+    pub(super) fn of(given: CheckInput<'_>, instance: Option<&Instance>, op: &InstanceApply) -> Self {
+        let cluster = given.cluster;
         let now = instance.map(|it| InstanceDescription::of(cluster, it)).unwrap_or_default();
         let (mut out, wanted) = (Differences::default(), &op.description);
         out.value("name", &instance.map(|it| &it.name), &Some(&op.name), ToString::to_string);
@@ -50,8 +51,12 @@ impl Delta {
             tags: None,
         };
         let mut devices = DeviceDelta::default();
-        wanted.disks.iter().for_each(|disks| devices.compare_disks(&mut out, cluster, instance, disks));
-        wanted.nics.iter().for_each(|nics| devices.compare_nics(&mut out, cluster, instance, nics));
+        if let Some(disks) = &wanted.disks {
+            devices.compare_disks(&mut out, cluster, instance, disks, op.previous_disks.as_deref());
+        }
+        if let Some(nics) = &wanted.nics {
+            devices.compare_nics(&mut out, given, instance, nics, op.previous_nics.as_deref());
+        }
         let tags = out.tags(TagObject::Instance(op.present_name().clone()), &now.tags, &wanted.tags);
         for (name, field) in InstanceDescription::SHORT_FORMS {
             let short = out.0.iter_mut().filter(|it| it.path.strip_prefix("be_params.") == Some(name));

@@ -21,7 +21,7 @@ impl InstanceApply {
     /// Compares the description with the configuration.
     pub fn compare(&self, given: CheckInput<'_>) -> ChangePlan {
         let before = given.visible_instance(self.present_name());
-        let delta = Delta::of(given.cluster, before, self);
+        let delta = Delta::of(given, before, self);
         let differences =
             if self.absent { removal(before.map(|it| &it.name)) } else { delta.differences.clone() };
         let plan = ChangePlan::new(given, (before.map(|it| it.uuid), self.absent), differences, |steps| {
@@ -31,8 +31,7 @@ impl InstanceApply {
                     "it is not in project {project}; an admin can move it: gnt-instance modify --project {project} {instance}"
                 ))),
                 (Some(_), None) if self.absent => {
-                    steps.push(InstanceRemove { instance, shutdown_timeout_s: None })?.destroys_data = true;
-                    Ok(())
+                    steps.push(InstanceRemove { instance, shutdown_timeout_s: None })
                 }
                 (Some(before), None) => Update { op: self, before, delta: &delta }.plan(steps),
                 (None, _) if self.rename_from.is_some() => {
@@ -46,13 +45,14 @@ impl InstanceApply {
         });
         // The job compares again, and would also destroy a disk or an installation that is newer than this plan.
         let serial = before.filter(|_| plan.destroys_data() && !self.absent).map(|it| it.serial);
-        ChangePlan { serial, ..plan }
+        ChangePlan { serial, ..plan }.within(self.expected_changes.as_ref())
     }
 
     fn check_reached(&self, steps: &Steps<'_>) -> Result<(), Refusal> {
-        check_converges(
-            &Delta::of(steps.cluster(), steps.cluster().instances.get(&self.name), self).differences,
-        )
+        let given = CheckInput { cluster: steps.cluster(), ..steps.given };
+        // The previous lists describe the devices before the steps.
+        let op = InstanceApply { previous_disks: None, previous_nics: None, ..self.clone() };
+        check_converges(&Delta::of(given, given.cluster.instances.get(&self.name), &op).differences)
     }
 }
 
@@ -75,13 +75,6 @@ impl Update<'_> {
     fn plan(&self, steps: &mut Steps<'_>) -> Result<(), Refusal> {
         let Update { op, before, delta } = self;
         delta.devices.refusal.clone().map_or(Ok(()), Err)?;
-        let loss = delta.values.os.as_ref().map(|os| format!("changing the OS to {os} overwrites its disks"));
-        let loss =
-            loss.or(delta.devices.removes_disk().then(|| "removing a disk deletes its data".to_owned()));
-        if loss.is_some() {
-            // Otherwise one description could both lift the protection and destroy the data.
-            protection::refuse_protected(steps.cluster(), before)?;
-        }
         if before.up && !self.ends_up() {
             self.stop(steps)?;
         }
@@ -94,8 +87,15 @@ impl Update<'_> {
             other => other?,
         }
         op.check_reached(steps)?;
-        if let Some(loss) = loss.filter(|_| !op.allow_data_loss) {
-            return Err(Refusal::data_loss(format!("{loss}: set allow_data_loss to accept that")));
+        if let Some(step) = steps.list.iter().find(|step| step.destroys_data()) {
+            // Otherwise one step could lift the protection, and the next destroy the data.
+            protection::refuse_protected(steps.given.cluster, before)?;
+            if !op.allow_data_loss {
+                let (title, losses) = (step.op.title(), step.losses.join(", "));
+                return Err(Refusal::data_loss(format!(
+                    "the {title} would {losses}: set allow_data_loss to accept that"
+                )));
+            }
         }
         if self.ends_up() && !op.allow_restart && steps.list.iter().any(|step| step.restarts) {
             let titles = Vec::from_iter(steps.list.iter().map(|step| step.op.title())).join(", ");
@@ -108,9 +108,7 @@ impl Update<'_> {
 
     fn stop(&self, steps: &mut Steps<'_>) -> Result<(), Refusal> {
         let instance = self.before.name.clone();
-        steps.push(InstanceShutdown { instance, timeout_s: None, fenced: false, force: false })?.restarts =
-            true;
-        Ok(())
+        steps.push(InstanceShutdown { instance, timeout_s: None, fenced: false, force: false })
     }
 
     fn change(&self, steps: &mut Steps<'_>) -> Result<(), Refusal> {
@@ -130,7 +128,7 @@ impl Update<'_> {
                 kind: RebootKind::Full,
                 shutdown_timeout_s: None,
             };
-            steps.push(reboot)?.restarts = true;
+            steps.push(reboot)?;
         }
         let starts = self.ends_up() && !self.is_up(steps);
         steps.push_all(
@@ -152,16 +150,13 @@ impl Update<'_> {
                 placement,
             })?;
         }
-        let (cluster, is_up) = (steps.cluster(), self.is_up(steps));
-        let restarts = is_up && cluster.be_of(self.before).always_failover;
         let migrate = InstanceMigrate {
             node: target,
-            allow_failover: !is_up,
+            allow_failover: !self.is_up(steps),
             copy_disks: true,
             ..InstanceMigrate::new(instance)
         };
-        steps.push(migrate)?.restarts = restarts;
-        Ok(())
+        steps.push(migrate)
     }
 
     /// Plans the changes of storage, settings, devices and the OS.
@@ -193,9 +188,7 @@ impl Update<'_> {
             notes: values.notes,
             ..nothing()
         };
-        if let Some(modify) = needed(modify) {
-            steps.push(modify)?.destroys_data = devices.removes_disk();
-        }
+        steps.push_all(needed(modify))?;
         for (disk, by_mib) in devices.growth.clone() {
             let placement = PlacementOptions::default();
             steps.push(DiskGrow {
@@ -207,9 +200,7 @@ impl Update<'_> {
                 placement,
             })?;
         }
-        if let Some(reinstall) = reinstall {
-            steps.push(reinstall)?.destroys_data = true;
-        }
+        steps.push_all(reinstall)?;
         steps.push_all(needed(InstanceModify { be: ParamChange::from_pairs(late)?, ..nothing() }))
     }
 }

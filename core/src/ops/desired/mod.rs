@@ -8,14 +8,18 @@ mod delta;
 mod description;
 mod devices;
 mod difference;
+mod expected;
 mod instance;
+mod matching;
 mod network;
 mod request;
+mod resets;
 mod steps;
 #[cfg(test)]
 mod tests;
 
 pub use description::{InstanceDescription, NetworkDescription};
 pub use difference::{Difference, exact_size};
+pub use expected::ExpectedChanges;
 pub(crate) use steps::assume;
 pub use steps::{Action, ChangePlan, PlannedStep};

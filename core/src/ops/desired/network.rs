@@ -29,6 +29,10 @@ fn shown<T: ToString>(value: &Change<T>) -> String {
 impl NetworkApply {
     /// Compares the description with the configuration.
     pub fn compare(&self, given: CheckInput<'_>) -> ChangePlan {
+        self.plan_change(given).within(self.expected_changes.as_ref())
+    }
+
+    fn plan_change(&self, given: CheckInput<'_>) -> ChangePlan {
         let before = given.cluster.network_named(self.present_name());
         let (object, mut out) = ((before.map(|it| it.uuid), self.absent), Differences::default());
         if self.absent {

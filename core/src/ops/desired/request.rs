@@ -18,6 +18,18 @@ impl Op {
         if let Op::InstanceApply(op) = self { Some(op.compare(given)) } else { None }
     }
 
+    /// Returns it without the limit that its plan has set. A client that plans again before it repeats a request gets
+    /// another limit for the same description.
+    #[must_use]
+    pub fn without_expected_changes(mut self) -> Op {
+        if let Op::InstanceApply(op) = &mut self {
+            op.expected_changes = None;
+        } else if let Op::NetworkApply(op) = &mut self {
+            op.expected_changes = None;
+        }
+        self
+    }
+
     /// Warns of the described values among a guest's pending changes. They match the configuration, so a plan would
     /// otherwise hide that an earlier application failed before its restart.
     pub fn pending_warning<'a>(&self, pending: impl Iterator<Item = &'a str>) -> Option<String> {

@@ -7,8 +7,8 @@ use crate::{
     edit::Edit,
     model::Cluster,
     ops::{
-        CheckInput, FollowUp, InstanceRename, InstanceStart, Op, Plan, Preview, Refusal, SubmitContext,
-        resolved,
+        CheckInput, EffectKind, FollowUp, InstanceRename, InstanceStart, JobEffect, JobEffects, Op, Plan,
+        Preview, Refusal, SubmitContext, resolved,
     },
 };
 
@@ -27,8 +27,29 @@ pub struct PlannedStep {
     pub op: Op,
     /// It stops or restarts a running guest.
     pub restarts: bool,
-    pub destroys_data: bool,
+    /// Its effects that destroy data or remove the instance, such as `destroy disk 0 of web1 on node1`.
+    pub losses: Vec<String>,
     pub warnings: Vec<String>,
+}
+
+impl PlannedStep {
+    fn new(op: Op, effects: &[JobEffect], warnings: Vec<String>) -> Self {
+        let is_loss =
+            |effect: &&JobEffect| matches!(effect.kind, EffectKind::DestroyData | EffectKind::Remove);
+        let losses = effects.iter().filter(is_loss).map(|effect| effect.text.clone()).collect();
+        PlannedStep { op, restarts: effects.iter().any(is_restart), losses, warnings }
+    }
+
+    pub fn destroys_data(&self) -> bool {
+        !self.losses.is_empty()
+    }
+}
+
+/// Tells whether an effect interrupts a running guest whose instance stays.
+fn is_restart(effect: &JobEffect) -> bool {
+    let Some(change) = &effect.instance else { return false };
+    let was_up = change.before.as_ref().is_some_and(|it| it.up);
+    effect.kind == EffectKind::Interrupt && was_up && change.after.is_some()
 }
 
 /// The result of comparing a description with the configuration.
@@ -64,8 +85,12 @@ impl ChangePlan {
         ChangePlan { action, object, serial: None, differences, steps: steps.list, refusal }
     }
 
+    pub fn restarts(&self) -> bool {
+        self.steps.iter().any(|step| step.restarts)
+    }
+
     pub fn destroys_data(&self) -> bool {
-        self.steps.iter().any(|step| step.destroys_data)
+        self.steps.iter().any(PlannedStep::destroys_data)
     }
 
     /// Returns the child jobs, one to a stage. Dry runs of all later steps come first, so that a denial changes nothing.
@@ -110,7 +135,7 @@ impl<'a> Steps<'a> {
     }
 
     /// Appends a step, if the caller could submit it and its check passes.
-    pub(super) fn push(&mut self, op: impl Into<Op>) -> Result<&mut PlannedStep, Refusal> {
+    pub(super) fn push(&mut self, op: impl Into<Op>) -> Result<(), Refusal> {
         let mut op = op.into();
         op.check_as_child(self.given)?;
         if let Op::InstanceModify(modify) = &mut op {
@@ -120,10 +145,10 @@ impl<'a> Steps<'a> {
     }
 
     pub(super) fn push_all(&mut self, ops: impl IntoIterator<Item = impl Into<Op>>) -> Result<(), Refusal> {
-        ops.into_iter().try_for_each(|op| self.push(op).map(drop))
+        ops.into_iter().try_for_each(|op| self.push(op))
     }
 
-    fn assume(&mut self, op: Op) -> Result<&mut PlannedStep, Refusal> {
+    fn assume(&mut self, op: Op) -> Result<(), Refusal> {
         let index = self.list.len();
         // Two steps must not draw the same UUIDs.
         let seed = Uuid::new_v5(&self.given.context.seed, format!("step{index}").as_bytes());
@@ -135,17 +160,17 @@ impl<'a> Steps<'a> {
             Preview::Planned(plan) => *plan,
             Preview::Unplaced(instance) => Plan::new().edit(Edit::InstancePut { instance }),
         };
-        self.edited.get_or_insert_with(|| self.given.cluster.clone());
-        plan.edits.into_iter().for_each(|edit| edit.apply(&mut self.edited));
-        self.list.push(PlannedStep { op, restarts: false, destroys_data: false, warnings: plan.warnings });
-        Ok(&mut self.list[index])
+        let effects = JobEffects::of(self.cluster(), &plan);
+        self.list.push(PlannedStep::new(op, &effects.list, plan.warnings));
+        self.edited = effects.after;
+        Ok(())
     }
 }
 
 /// Returns the configuration that these operations would leave; `None` if there are none.
 pub(crate) fn assume(ops: &[Op], given: CheckInput<'_>) -> Result<Option<Cluster>, Refusal> {
     let mut steps = Steps::new(given);
-    ops.iter().try_for_each(|op| steps.assume(op.clone()).map(drop))?;
+    ops.iter().try_for_each(|op| steps.assume(op.clone()))?;
     Ok(steps.edited)
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Action, ChangePlan, InstanceDescription, NetworkDescription, assume};
+use super::{Action, ChangePlan, ExpectedChanges, InstanceDescription, NetworkDescription, assume};
 use crate::{
     model::Cluster,
     ops::{
@@ -35,7 +35,7 @@ fn bold(name: &str, description: Value) -> InstanceApply {
 fn summary(plan: &ChangePlan) -> String {
     let steps = plan.steps.iter().map(|step| {
         let name = step.op.row().op_id.splitn(3, '_').last().unwrap().to_lowercase();
-        name + if step.restarts { "!" } else { "" } + if step.destroys_data { "#" } else { "" }
+        name + if step.restarts { "!" } else { "" } + if step.destroys_data() { "#" } else { "" }
     });
     plan.refusal.as_ref().map_or(Vec::from_iter(steps).join(" "), |why| why.cause.reason.as_str().to_owned())
 }
@@ -107,6 +107,19 @@ fn a_named_node_is_reached_by_live_migration() {
 }
 
 #[test]
+fn a_failover_in_place_of_a_migration_is_a_restart() {
+    let be = json!({"be": {"always_failover": "true"}});
+    let cluster = check(&examples::in_sync("mail1"), careful("mail1", be), "modify");
+    check(&cluster, careful("mail1", json!({"node": "node3"})), "restart_required");
+    check(&cluster, bold("mail1", json!({"node": "node3"})), "migrate!");
+}
+
+#[test]
+fn a_removal_destroys_data_and_is_no_restart() {
+    check(&examples::cluster(), InstanceApply { absent: true, ..careful("web1", json!({})) }, "remove#");
+}
+
+#[test]
 fn a_description_that_would_never_match_is_refused() {
     let cluster = examples::with_pools(examples::cluster());
     let description = json!({"os": "none", "template": "file", "disks": [{"size": "8", "pool": "ceph"}]});
@@ -166,13 +179,13 @@ fn every_short_list_of_disks_converges_or_is_refused_and_keeps_each_named_disk()
         let lost = Vec::from_iter(
             disks(&cluster).into_iter().filter(|old| disks(&after).iter().all(|it| it.id != old.id)),
         );
-        assert_eq!(plan.steps.iter().any(|step| step.destroys_data), !lost.is_empty(), "{list}");
+        assert_eq!(plan.destroys_data(), !lost.is_empty(), "{list}");
         assert!(
             lost.iter().all(|it| !list.to_string().contains(it.name.as_ref().unwrap().as_str())),
             "{list}"
         );
     }
-    assert!(accepted > 50, "{accepted}");
+    assert!(accepted > 30, "{accepted}");
 }
 
 #[test]
@@ -196,4 +209,180 @@ fn the_dry_runs_count_towards_the_limit_of_child_jobs() {
     let jobs = |count| ChangePlan { steps: vec![plan.steps[0].clone(); count], ..plan.clone() }.into_jobs();
     assert_eq!(jobs(500).unwrap().len(), 999);
     assert!(jobs(501).unwrap_err().message.contains("at most 1000"));
+}
+
+/// Returns a cluster in which web1 has only new devices of one kind, made from `list`.
+fn with_devices(field: &str, list: &Value) -> Cluster {
+    let mut cluster = examples::networked();
+    let mut context = examples::context();
+    // An instance with disks keeps at least one at any time.
+    let start = if field == "disks" { json!([{"name": "sda"}]) } else { json!([]) };
+    let mut lists = vec![start];
+    if field == "disks" {
+        let named = list.as_array().unwrap().iter().enumerate();
+        let named =
+            Vec::from_iter(named.map(|(at, it)| json!({"name": format!("d{at}"), "size": it["size"]})));
+        lists.push([vec![json!({"name": "sda"})], named.clone()].concat().into());
+        lists.push(named.iter().cloned().collect());
+        lists.push(named.iter().map(|_| json!({"name": "none"})).collect());
+    }
+    lists.push(list.clone());
+    for list in lists {
+        context.seed = uuid::Uuid::new_v5(&context.seed, b"next");
+        let (plan, after) = run_as(&cluster, &context, bold("web1", json!({field: list, "running": false})));
+        assert_eq!(plan.refusal, None, "{list}");
+        cluster = after;
+    }
+    cluster
+}
+
+fn edit(field: &str, previous: &Value, list: &Value) -> InstanceApply {
+    let mut op = bold("web1", json!({ field: list }));
+    if field == "disks" {
+        op.previous_disks = serde_json::from_value(previous.clone()).unwrap();
+    } else {
+        op.previous_nics = serde_json::from_value(previous.clone()).unwrap();
+    }
+    op
+}
+
+/// Returns the former index of each device after an edit, with `+` for a new one, or else the refusal's reason.
+fn origins(cluster: &Cluster, op: InstanceApply) -> String {
+    let is_disks = op.description.disks.is_some();
+    let ids = |cluster: &Cluster| {
+        let it = &cluster.instances[&label("web1")];
+        if is_disks {
+            Vec::from_iter(it.disks.iter().map(|it| it.id))
+        } else {
+            Vec::from_iter(it.nics.iter().map(|it| it.id))
+        }
+    };
+    let (plan, after) = run(cluster, op.clone());
+    if plan.refusal.is_some() {
+        return summary(&plan);
+    }
+    let repeated = run(&after, op).0;
+    assert_eq!(repeated.action, Action::None, "{:?}", repeated.differences);
+    let origin = |id: uuid::Uuid| {
+        ids(cluster).iter().position(|it| *it == id).map_or("+".to_owned(), |at| at.to_string())
+    };
+    ids(&after).into_iter().map(origin).collect()
+}
+
+/// Checks an edit both with and without the previous list.
+#[track_caller]
+fn check_edit(field: &str, before: &Value, after: &Value, expected: &str) {
+    let cluster = with_devices(field, before);
+    for previous in [&Value::Null, before] {
+        assert_eq!(
+            origins(&cluster, edit(field, previous, after)),
+            expected,
+            "{before} to {after}, {previous}"
+        );
+    }
+}
+
+#[test]
+fn unnamed_disks_are_matched_by_content() {
+    let disks = |sizes: &str| sizes.split(' ').map(|size| json!({ "size": size })).collect::<Value>();
+    for (before, after, expected) in [
+        ("8 16", "8 32 16", "0+1"),
+        ("8 16", "4 8 16", "+01"),
+        ("8 16", "12 16 32", "01+"),
+        ("8 16", "20 32", "01"),
+        ("8", "8 8", "0+"),
+        ("8 8", "16 8", "01"),
+        ("8", "16 32", "invalid_argument"),
+        ("8 16", "16 32", "invalid_argument"),
+        ("8 16", "16 8", "invalid_argument"),
+        ("8 16", "16", "invalid_argument"),
+    ] {
+        check_edit("disks", &disks(before), &disks(after), expected);
+    }
+}
+
+#[test]
+fn unnamed_nics_are_matched_by_content() {
+    let nics =
+        |links: &str| links.chars().map(|link| json!({"link": format!("br{link}")})).collect::<Value>();
+    for (before, after, expected) in [
+        ("12", "2", "1"),
+        ("123", "13", "02"),
+        ("12", "132", "0+1"),
+        ("12", "23", "1+"),
+        ("12", "13", "01"),
+        ("11", "", ""),
+        ("11", "1", "invalid_argument"),
+        ("12", "3", "invalid_argument"),
+        ("12", "21", "invalid_argument"),
+        ("123", "231", "invalid_argument"),
+        ("123", "321", "invalid_argument"),
+    ] {
+        check_edit("nics", &nics(before), &nics(after), expected);
+    }
+    let (first, second) = (json!({"name": "a", "link": "br1"}), json!({"name": "b", "link": "br1"}));
+    check_edit("nics", &json!([first, second]), &json!([second]), "1");
+}
+
+#[test]
+fn an_unedited_entry_keeps_its_device() {
+    let before = json!([{"link": "br1", "vlan": "10"}, {"link": "br1"}]);
+    let cluster = with_devices("nics", &before);
+    let after = json!([{"link": "br1"}]);
+    assert_eq!(origins(&cluster, edit("nics", &before, &after)), "1");
+    assert_eq!(origins(&cluster, edit("nics", &Value::Null, &after)), "invalid_argument");
+    assert_eq!(origins(&cluster, edit("nics", &json!([{"link": "br2"}, {}]), &after)), "conflict");
+}
+
+#[test]
+fn a_nic_without_its_deleted_keys_equals_a_new_one() {
+    let entries = [
+        json!({}),
+        json!({"link": "br1"}),
+        json!({"mode": "bridged", "link": "br1", "vlan": "10", "ip": "192.0.2.5", "name": "a"}),
+        json!({"mode": "user", "restrict": "true"}),
+        json!({"network": "lan"}),
+        json!({"network": "lan", "ip": "198.51.100.77", "spoof_filter": "true"}),
+    ];
+    let nic = |cluster: &Cluster| {
+        let instance = &cluster.instances[&label("web1")];
+        let nic = &instance.nics[0];
+        (nic.name.clone(), nic.ip, nic.network, cluster.nic_params_of(instance, nic))
+    };
+    for before in &entries {
+        for after in &entries {
+            let (before, after) = (json!([before]), json!([after]));
+            let (plan, edited) = run(&with_devices("nics", &before), edit("nics", &before, &after));
+            assert_eq!(plan.refusal, None, "{before} to {after}");
+            assert_eq!(nic(&edited), nic(&with_devices("nics", &after)), "{before} to {after}");
+        }
+    }
+}
+
+#[test]
+fn a_job_does_no_more_than_its_plan_showed() {
+    let cluster = examples::networked();
+    let wanted = json!({"notes": "x", "tags": ["a"], "be": {"maxmem": "512"}});
+    let op = bold("web1", wanted);
+    let op =
+        InstanceApply { expected_changes: Some(ExpectedChanges::of(&run(&cluster, op.clone()).0)), ..op };
+    check(&cluster, op.clone(), "set modify del");
+    let after_drift = |drift| run(&run(&cluster, careful("web1", drift)).1, op.clone()).0;
+    assert_eq!(summary(&after_drift(json!({"notes": "x"}))), "set del");
+    for (drift, path) in [(json!({"tags": ["b"]}), "tags"), (json!({"be": {"maxmem": "256"}}), "memory")] {
+        let why = after_drift(drift).refusal.unwrap();
+        assert_eq!(why.cause.reason.as_str(), "conflict");
+        assert!(why.message.ends_with(&format!("change {path}: plan again")), "{why}");
+    }
+}
+
+#[test]
+fn a_job_restarts_no_guest_that_its_plan_saw_stopped() {
+    let running = examples::networked();
+    let stopped = examples::with_instance(running.clone(), "web1", |it| it.up = false);
+    let op = bold("web1", json!({"be": {"maxmem": "1G"}}));
+    let op =
+        InstanceApply { expected_changes: Some(ExpectedChanges::of(&run(&stopped, op.clone()).0)), ..op };
+    check(&stopped, op.clone(), "modify");
+    check(&running, op, "conflict");
 }

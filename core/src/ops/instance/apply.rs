@@ -3,12 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    devices::{DiskSettings, NicSettings},
     locks::{LockName, Locks},
     model::Cluster,
     names::InstanceName,
     ops::{
         CheckInput, FollowUp, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
-        desired::InstanceDescription, examples,
+        desired::{ExpectedChanges, InstanceDescription},
+        examples,
     },
 };
 
@@ -22,6 +24,15 @@ pub struct InstanceApply {
     pub absent: bool,
     pub allow_restart: bool,
     pub allow_data_loss: bool,
+    /// The job is refused if it would do more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_changes: Option<ExpectedChanges>,
+    /// The list that the client has edited into the described one. The keys that it deleted return to their defaults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_disks: Option<Vec<DiskSettings>>,
+    /// The same for the NICs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_nics: Option<Vec<NicSettings>>,
 }
 
 impl InstanceApply {
@@ -33,6 +44,9 @@ impl InstanceApply {
             absent: false,
             allow_restart: false,
             allow_data_loss: false,
+            expected_changes: None,
+            previous_disks: None,
+            previous_nics: None,
         }
     }
 
@@ -54,6 +68,9 @@ impl Operation for InstanceApply {
             "absent",
             "allow_restart",
             "allow_data_loss",
+            "expected_changes",
+            "previous_disks",
+            "previous_nics",
         ]),
         command: "",
         hooks1: None,

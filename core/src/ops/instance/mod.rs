@@ -19,7 +19,7 @@ pub(super) mod migrate;
 pub(super) mod modify;
 pub(super) mod r#move;
 pub(super) mod multi_alloc;
-mod nics;
+pub(super) mod nics;
 pub(super) mod reboot;
 pub(super) mod rebuild;
 mod recovery;

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The parameters of a NIC that a confined caller sets up outside of a network. They override every default.
-const CONFINED_NIC: [(&str, &str); 5] =
+pub(in crate::ops) const CONFINED_NIC: [(&str, &str); 5] =
     [("mode", "user"), ("restrict", "true"), ("link", ""), ("vlan", ""), ("ssh_port", "")];
 
 /// Returns the network into which the settings put a NIC.

@@ -8,7 +8,8 @@ use crate::{
     names::NetworkName,
     ops::{
         CheckInput, FollowUp, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
-        desired::NetworkDescription, examples,
+        desired::{ExpectedChanges, NetworkDescription},
+        examples,
     },
 };
 
@@ -20,11 +21,14 @@ pub struct NetworkApply {
     pub description: NetworkDescription,
     /// Removes the network.
     pub absent: bool,
+    /// The job is refused if it would do more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_changes: Option<ExpectedChanges>,
 }
 
 impl NetworkApply {
     pub fn new(name: NetworkName, description: NetworkDescription) -> Self {
-        NetworkApply { name, rename_from: None, description, absent: false }
+        NetworkApply { name, rename_from: None, description, absent: false, expected_changes: None }
     }
 
     pub fn present_name(&self) -> &NetworkName {

@@ -9,7 +9,10 @@ use muster_core::{
     notes::Notes,
     ops::{
         InstanceApply, NetworkApply, NetworkConnect, Op,
-        desired::{Action, ChangePlan, InstanceDescription, NetworkDescription, PlannedStep, exact_size},
+        desired::{
+            Action, ChangePlan, ExpectedChanges, InstanceDescription, NetworkDescription, PlannedStep,
+            exact_size,
+        },
     },
     params::{BeParams, ParamChange},
 };
@@ -25,12 +28,35 @@ use crate::{
 
 /// Each connection is up to two steps, and each step's dry run stores the earlier ones.
 const CONNECTIONS_MAX: usize = 32;
+/// More than a plan can have: three maps of 128 parameters, and every key of every device.
+const DIFFERENCES_MAX: usize = 1024;
+
+fn read_expected(wire: v1::ExpectedChanges) -> Result<ExpectedChanges, WireError> {
+    let field = "expected_changes";
+    fields::count(field, wire.differences.len(), DIFFERENCES_MAX, "expected at most 1024")?;
+    let differences =
+        wire.differences.iter().map(|text| fields::uuid(field, text)).collect::<Result<_, _>>()?;
+    Ok(ExpectedChanges { differences, restarts: wire.restarts })
+}
+
+fn write_expected(ExpectedChanges { differences, restarts }: ExpectedChanges) -> v1::ExpectedChanges {
+    v1::ExpectedChanges { differences: differences.iter().map(ToString::to_string).collect(), restarts }
+}
 
 fn devices<S: DeviceSettings>(
     field: &'static str,
     wire: Option<v1::DeviceList>,
 ) -> Result<Option<Vec<S>>, WireError> {
     wire.map(|list| read_devices(field, list.items, (field, Vec::new()))).transpose()
+}
+
+fn read_disks(
+    field: &'static str,
+    wire: Option<v1::DeviceList>,
+) -> Result<Option<Vec<DiskSettings>>, WireError> {
+    let right = "a described disk has only the keys size, name, pool and mode";
+    check_keys(field, wire.as_ref(), ["size", "name", "pool", "mode"], right)?;
+    devices(field, wire)
 }
 
 /// Refuses a key that is not listed.
@@ -68,10 +94,17 @@ fn read_be(wire: &v1::InstanceDescription) -> Result<ParamChange<BeParams>, Wire
 impl Message for InstanceApply {
     type Wire = v1::InstanceApply;
     fn read(wire: v1::InstanceApply) -> Result<Self, WireError> {
-        let v1::InstanceApply { description, absent, allow_restart, allow_data_loss, rename_from } = wire;
+        let v1::InstanceApply {
+            description,
+            absent,
+            allow_restart,
+            allow_data_loss,
+            rename_from,
+            expected_changes,
+            previous_disks,
+            previous_nics,
+        } = wire;
         let wire = description.ok_or(WireError::Missing { field: "description" })?;
-        let right = "a described disk has only the keys size, name, pool and mode";
-        check_keys("disks", wire.disks.as_ref(), ["size", "name", "pool", "mode"], right)?;
         let be = read_be(&wire)?;
         let seed =
             v1::CloudInitChange { ssh_keys: wire.ssh_keys, user_data: wire.user_data, ..Default::default() };
@@ -81,7 +114,7 @@ impl Message for InstanceApply {
             template: Field::read("disk_template", wire.disk_template)?,
             node: Field::read("node", wire.node)?,
             running: wire.running,
-            disks: devices("disks", wire.disks)?,
+            disks: read_disks("disks", wire.disks)?,
             nics: devices("nics", wire.nics)?,
             hv: Field::read("hv_params", wire.hv_params)?,
             be,
@@ -91,10 +124,30 @@ impl Message for InstanceApply {
             notes: wire.notes.as_deref().map(Notes::parse).transpose().map_err(WireError::Notes)?,
         };
         let (name, rename_from) = (Field::read("name", wire.name)?, Field::read("rename_from", rename_from)?);
-        Ok(InstanceApply { name, rename_from, description, absent, allow_restart, allow_data_loss })
+        Ok(InstanceApply {
+            name,
+            rename_from,
+            description,
+            absent,
+            allow_restart,
+            allow_data_loss,
+            expected_changes: expected_changes.map(read_expected).transpose()?,
+            previous_disks: read_disks("previous_disks", previous_disks)?,
+            previous_nics: devices("previous_nics", previous_nics)?,
+        })
     }
     fn write(self) -> v1::InstanceApply {
-        let InstanceApply { name, rename_from, description, absent, allow_restart, allow_data_loss } = self;
+        let InstanceApply {
+            name,
+            rename_from,
+            description,
+            absent,
+            allow_restart,
+            allow_data_loss,
+            expected_changes,
+            previous_disks,
+            previous_nics,
+        } = self;
         let description = Some(instance_description(&name, description));
         v1::InstanceApply {
             description,
@@ -102,6 +155,9 @@ impl Message for InstanceApply {
             allow_restart,
             allow_data_loss,
             rename_from: rename_from.write(),
+            expected_changes: expected_changes.map(write_expected),
+            previous_disks: previous_disks.as_deref().map(write_disks),
+            previous_nics: previous_nics.map(|nics| v1::DeviceList { items: write_devices(&nics) }),
         }
     }
 }
@@ -165,7 +221,9 @@ fn read_connections(
 
 impl Message for NetworkApply {
     type Wire = v1::NetworkApply;
-    fn read(v1::NetworkApply { description, absent, rename_from }: Self::Wire) -> Result<Self, WireError> {
+    fn read(
+        v1::NetworkApply { description, absent, rename_from, expected_changes }: Self::Wire,
+    ) -> Result<Self, WireError> {
         let wire = description.ok_or(WireError::Missing { field: "description" })?;
         let name = NetworkName::read("name", wire.name)?;
         let description = NetworkDescription {
@@ -180,11 +238,22 @@ impl Message for NetworkApply {
             tags: Field::read("tags", wire.tags.map(|list| list.items))?,
             connections: wire.connections.map(|list| read_connections(name.as_str(), list)).transpose()?,
         };
-        Ok(NetworkApply { name, rename_from: Field::read("rename_from", rename_from)?, description, absent })
+        Ok(NetworkApply {
+            name,
+            rename_from: Field::read("rename_from", rename_from)?,
+            description,
+            absent,
+            expected_changes: expected_changes.map(read_expected).transpose()?,
+        })
     }
     fn write(self) -> v1::NetworkApply {
         let description = Some(network_description(&self.name, self.description));
-        v1::NetworkApply { description, absent: self.absent, rename_from: self.rename_from.write() }
+        v1::NetworkApply {
+            description,
+            absent: self.absent,
+            rename_from: self.rename_from.write(),
+            expected_changes: self.expected_changes.map(write_expected),
+        }
     }
 }
 
@@ -225,9 +294,14 @@ pub fn change(wire: Option<v1::plan_change_request::Change>) -> Result<Op, WireE
 /// Converts the plan of an operation, without the object's present state.
 pub fn plan(mut op: Op, plan: ChangePlan) -> v1::ChangePlan {
     let destroys_data = plan.destroys_data();
+    let restarts = plan.restarts();
+    let expected = Some(ExpectedChanges::of(&plan));
     if let Op::InstanceApply(apply) = &mut op {
         // The job compares again, and must not remove a disk that was added after a harmless plan.
         apply.allow_data_loss &= destroys_data;
+        apply.expected_changes = expected;
+    } else if let Op::NetworkApply(apply) = &mut op {
+        apply.expected_changes = expected;
     }
     let action = match plan.action {
         Action::None => "none",
@@ -240,7 +314,7 @@ pub fn plan(mut op: Op, plan: ChangePlan) -> v1::ChangePlan {
         title: step.op.title(),
         operation: Some(step.op.redacted().into()),
         restarts: step.restarts,
-        destroys_data: step.destroys_data,
+        destroys_data: step.destroys_data(),
     };
     let differences = plan.differences.into_iter().map(|it| v1::FieldDifference {
         field: it.field().to_owned(),
@@ -254,7 +328,7 @@ pub fn plan(mut op: Op, plan: ChangePlan) -> v1::ChangePlan {
         action: action.to_owned(),
         differences: differences.collect(),
         steps: plan.steps.iter().map(step).collect(),
-        restarts: plan.steps.iter().any(|step| step.restarts),
+        restarts,
         destroys_data,
         warnings: plan.steps.into_iter().flat_map(|step| step.warnings).collect(),
         refusal: plan
