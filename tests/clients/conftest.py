@@ -10,12 +10,13 @@ import pytest
 from harness import TOP, Cluster, run
 
 PACKAGE_DIR = pytest.StashKey[Path]()
+TEST_SETTINGS = ("MUSTER_BIN", "MUSTER_SEED", "MUSTER_TEST")
 
 
 def pytest_configure(config):
     """Makes the checkout's package importable, and hides the settings of the user's own cluster."""
     for name in list(os.environ):
-        if name.startswith(("MUSTER_", "GANETI_", "ANSIBLE_")) and not name.startswith(("MUSTER_BIN", "MUSTER_TEST")):
+        if name.startswith(("MUSTER_", "GANETI_", "ANSIBLE_")) and not name.startswith(TEST_SETTINGS):
             del os.environ[name]
     # Child processes only exec, and the fork handlers of grpcio would write to their stderr.
     os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"

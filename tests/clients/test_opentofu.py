@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 import muster
 import pytest
 from harness import LIMIT_S, PIP_OFFLINE, TOP, code_block, copy_checkout, environment, run, wait_for
+from random_edits import Session
 from relay import Lost, Relay
 
 TOFU = TOP / "tests/.cache/opentofu/tofu"
@@ -79,6 +80,11 @@ def tofu(home, cluster, tmp_path, monkeypatch):
     for name in cluster.instances():
         cluster.gnt(f"instance modify -B protected=false {name}", exits=None)
         cluster.gnt(f"instance remove -f {name}")
+    with muster.connect(cluster.sockets) as client:
+        for network in client.networks():
+            client.apply(client.plan_network({"name": network.name}, absent=True))
+        for image in client.images():
+            client.remove_image(image.name)
 
 
 @contextmanager
@@ -301,6 +307,233 @@ def test_a_saved_plan_restarts_no_guest_that_it_saw_stopped(tofu, cluster):
     cluster.gnt("instance start web1")
     assert "Make a new plan" in tofu("apply plan", exits=1)
     assert "Stops or restarts a guest: instance web1" in tofu(APPLY)
+
+
+def devices(cluster, field):
+    with muster.connect(cluster.sockets) as client:
+        return list(getattr(client.plan_instance({"name": "web1"}).instance, field))
+
+
+def test_dropping_the_first_nic_keeps_the_second(tofu, cluster):
+    for name, subnet in [("one", "198.51.100.0/24"), ("two", "203.0.113.0/24")]:
+        cluster.gnt(f"network add --network {subnet} {name}")
+        cluster.gnt(f"network connect -N mode=bridged,link=br9 {name} default")
+    nics = [{"link": "br0", "vlan": "10", "ip": "192.0.2.5"}, {"link": "br1"}]
+    nics += [{"network": name, "ip": "pool"} for name in ("one", "two")]
+    tofu.guest(nics=nics)
+    tofu(APPLY)
+    before = described(cluster)["nics"]
+    tofu.guest(nics=nics[1::2])
+    tofu(APPLY)
+    assert described(cluster)["nics"] == before[1::2]
+    tofu.assert_empty_plan()
+
+
+def test_one_of_two_equal_nics_is_dropped_only_by_name(tofu, cluster):
+    cluster.gnt("network add --network 198.51.100.0/24 lan")
+    cluster.gnt("network connect -N mode=bridged,link=br9 lan default")
+    nic = {"network": "lan", "ip": "pool"}
+    tofu.guest(nics=[nic, nic])
+    tofu(APPLY)
+    second = described(cluster)["nics"][1]
+    tofu.guest(nics=[nic])
+    assert "first give every NIC a name" in tofu("plan", exits=1)
+    for names in (["a", "b"], ["b"]):
+        tofu.guest(nics=[nic | {"name": name} for name in names])
+        tofu(APPLY)
+    assert described(cluster)["nics"] == [second | {"name": "b"}]
+
+
+def test_a_disk_is_inserted_between_two_others(tofu, cluster):
+    tofu.guest(disks=[{"size": "8M"}, {"size": "16M"}])
+    tofu(APPLY)
+    before = [(disk.uuid, disk.size_mib) for disk in devices(cluster, "disks")]
+    tofu.guest(disks=[{"size": "8M"}, {"size": "32M"}, {"size": "16M"}])
+    tofu(APPLY)
+    assert [(disk.uuid, disk.size_mib) for disk in devices(cluster, "disks")][::2] == before
+
+
+def test_deleted_keys_and_user_data_return_to_their_defaults(tofu, cluster):
+    kept = {"link": "br0", "mac": "aa:00:00:12:34:56"}
+    nic = kept | {"mode": "bridged", "vlan": "10", "ip": "192.0.2.5", "name": "front"}
+    tofu.guest(nics=[nic], user_data="#cloud-config\n", disks=[{"size": "16M", "name": "root"}])
+    tofu(APPLY)
+    tofu.guest(nics=[{"link": "br0"}])
+    assert "only leave the state: mac." in tofu(APPLY)
+    assert described(cluster)["nics"] == [kept | {"mode": "bridged"}]
+    assert "name" not in described(cluster)["disks"][0]
+    with muster.connect(cluster.sockets) as client:
+        assert client.plan_instance({"name": "web1", "user_data": ""}).action == "none"
+    tofu.assert_empty_plan()
+
+
+def test_keys_that_were_never_configured_are_not_reset(tofu, cluster):
+    cluster.gnt("instance add -o none -t file --disk 0:size=16M,iops_limit=50 --net 0:link=br0,vlan=10 web1")
+    tofu.guest(nics=[{"link": "br1"}], disks=[{"size": "20M"}])
+    tofu(f"import {GUEST} web1")
+    assert "only leave the state: mac, mode, vlan." in tofu(APPLY)
+    for drift in ("--net 0:link=br2,ip=192.0.2.5", "--net add:link=br3"):
+        cluster.gnt(f"instance modify {drift} web1")
+        tofu(APPLY)
+    [nic] = described(cluster)["nics"]
+    assert (nic["link"], nic["vlan"], nic["ip"]) == ("br1", ".10", "192.0.2.5")
+
+
+def test_a_saved_plan_reverts_no_later_drift(tofu, cluster):
+    tofu.guest(tags=["a"], nics=[{"link": "br0"}], hv_params={"cpu_type": "max", "boot_order": "disk"})
+    tofu(APPLY)
+    nics = [{"link": "br1"}, {"link": "br0"}]
+    tofu.guest(tags=["b"], nics=nics, hv_params={"cpu_type": "max", "boot_order": "network"})
+    for drift, path in [("add-tags web1 late", "tags"), ("modify --net add:link=br5 web1", "nics[1]")]:
+        tofu("plan -out=plan")
+        cluster.gnt(f"instance {drift}")
+        before = described(cluster)
+        output = tofu("apply plan", exits=1)
+        assert f"outside change of {path}" in output and "Make a new plan" in output
+        assert described(cluster) == before
+    tofu("plan -out=plan")
+    cluster.gnt("instance modify -H cpu_type=qemu64 web1")
+    tofu("apply plan")
+    assert described(cluster)["hv_params"] == {"cpu_type": "qemu64", "boot_order": "network"}
+
+
+def test_a_saved_plan_reverts_no_drift_of_a_shifted_nic(tofu, cluster):
+    first, second = {"link": "br1", "vlan": "10"}, {"link": "br2", "vlan": "20"}
+    tofu.guest(nics=[first, second])
+    tofu(APPLY)
+    tofu.guest(nics=[{"link": "br0"}, first, second])
+    tofu("plan -out=plan")
+    # The plan has this VLAN at the same index, but for another NIC.
+    cluster.gnt("instance modify --net 1:vlan=10 web1")
+    assert "outside change of nics[1].vlan" in tofu("apply plan", exits=1)
+
+
+def test_a_change_that_contradicts_an_unchanged_argument_is_refused(tofu, cluster):
+    tofu.guest(hv_params={"windows": "false", "use_localtime": "false"})
+    tofu(APPLY)
+    tofu.guest(hv_params={"use_localtime": "false"})
+    assert "use_localtime is given twice" in tofu("plan", exits=1)
+
+
+def test_an_ignored_map_is_still_refreshed_after_its_deletion(tofu, cluster):
+    tofu.guest(hv_params={"cpu_type": "max"})
+    tofu(APPLY)
+    tofu.guest(notes="x", lifecycle={"ignore_changes": ["hv_params"]})
+    tofu(APPLY)
+    cluster.gnt("instance modify -H cpu_type=qemu64 web1")
+    tofu.guest()
+    assert '"qemu64"' in tofu(APPLY)
+    assert not described(cluster).get("hv_params")
+
+
+def test_an_older_master_gets_no_edit_that_it_would_misread(tofu, cluster):
+    def as_older_master(method, response):
+        if method != "PlanChange":
+            return response
+        plan = muster.v1.ChangePlan.FromString(response)
+        plan.submit.operation.instance_apply.ClearField("expected_changes")
+        return plan.SerializeToString()
+
+    nics = [{"link": "br0", "vlan": "10"}, {"link": "br1"}]
+    tofu.guest(nics=nics)
+    tofu(APPLY)
+    with Relay(cluster, as_older_master) as relay:
+        tofu.env["MUSTER_SOCKET"] = relay.socket
+        for edited in (nics[1:], [{"link": "br0"}, nics[1]]):
+            tofu.guest(nics=edited)
+            assert "upgrade it first" in tofu("plan", exits=1)
+        tofu.guest(nics=[*nics, {"link": "br2"}], disks=[{"size": "20M"}])
+        tofu("plan")
+
+
+def test_create_before_destroy_under_one_name_keeps_the_old_object(tofu, cluster):
+    lifecycle = {"create_before_destroy": True}
+    image = {"name": "base", "source": "base.raw", "lifecycle": lifecycle}
+    tofu.write(json.dumps({"resource": {"muster_image": {"base": image}}}), "image.tf.json")
+    tofu.write("x" * 4096, "base.raw")
+    tofu.guest(lifecycle=lifecycle)
+    tofu(APPLY)
+    before = [tofu.state(kind)["id"] for kind in ("instance", "image")]
+    output = tofu(f"{APPLY} -replace={GUEST} -replace=muster_image.base", exits=1)
+    assert "remove create_before_destroy" in output
+    assert [tofu.state(kind)["id"] for kind in ("instance", "image")] == before
+    tofu.assert_empty_plan()
+    tofu(f"taint {GUEST}")
+    tofu(APPLY, exits=1)
+    assert [stored.get("deposed") for stored in tofu.stored()] == [None]
+    tofu.guest(lifecycle=lifecycle, name="web2")
+    tofu(APPLY)
+    assert list(cluster.instances()) == ["web2"] and tofu.state()["id"] != before[0]
+
+
+def test_a_replacement_under_a_taken_name_destroys_nothing(tofu, cluster):
+    tofu.guest()
+    tofu(APPLY)
+    cluster.gnt("instance add -o none -s 16M web2")
+    tofu.guest(name="web2")
+    tofu(f"{APPLY} -replace={GUEST}", exits=1)
+    assert sorted(cluster.instances()) == ["web1", "web2"]
+
+    cluster.add_image("taken")
+    tofu.guest()
+    tofu.write("x" * 4096, "base.raw")
+    for name, exits in [("base", 0), ("taken", 1)]:
+        tofu.write(f'resource "muster_image" "base" {{\nname = "{name}"\nsource = "base.raw"\n}}')
+        output = tofu(APPLY, exits=exits)
+    assert "already exists" in output and "base" in cluster.gnt("os list")
+
+
+def test_a_deposed_instance_is_imported_again(tofu, cluster):
+    tofu.guest()
+    tofu(APPLY)
+    state = json.loads((tofu.dir / "terraform.tfstate").read_text())
+    state["resources"][0]["instances"][0] |= {"deposed": "0badcafe", "create_before_destroy": True}
+    tofu.write(json.dumps(state), "terraform.tfstate")
+    created = cluster.instances()["web1"]["uuid"]
+    tofu(APPLY, exits=1)
+    tofu(f"state rm {GUEST}")
+    tofu(f"import {GUEST} web1")
+    tofu.assert_empty_plan()
+    assert tofu.state()["id"] == created
+
+
+def test_a_full_cluster_is_destroyed(tofu, cluster):
+    free = max(node["mfree"] for node in cluster.query("node list -o mfree"))
+    tofu.guest(count=len(cluster.nodes) + 1, name="web${count.index}", memory=f"{free * 2 // 3}M")
+    assert "no node has room" in tofu(APPLY, exits=1)
+    assert cluster.instances()
+    assert "no node has room" in tofu("plan")
+    tofu(DESTROY)
+    assert not cluster.instances() and not tofu.stored()
+
+
+def test_a_project_at_its_quota_is_destroyed_without_a_refresh(tofu, cluster):
+    team = cluster.team("tight", "--quota instances=1")
+    block = {"master": team["MUSTER_MASTER"], "ca": team["MUSTER_CA"], "token_file": team["MUSTER_TOKEN_FILE"]}
+    tofu.write(json.dumps({"provider": {"muster": block}}), "provider.tf.json")
+    tofu.guest(count=2, name="web${count.index}")
+    tofu(f"{APPLY} -parallelism=1", exits=1)
+    [name] = cluster.instances()
+    assert "add -refresh=false" in tofu(DESTROY, exits=1)
+    cluster.gnt(f"instance add-tags {name} late")
+    tofu.shell(manual("-refresh-only").replace("\n", " -auto-approve\n"))
+    assert not cluster.instances()
+
+
+def test_random_edits_change_only_what_their_plans_showed(tofu, cluster, capsys):
+    seed = int(os.environ.get("MUSTER_SEED", "0"))
+    with capsys.disabled():
+        print(f"seed {seed}")
+    for image in ("first", "second"):
+        cluster.add_image(image)
+    applies = 30 if os.environ.get("MUSTER_TEST_LONG") == "1" else 6
+    with muster.connect(cluster.sockets) as client:
+        session = Session(tofu, cluster, client, seed)
+        while session.outcomes["applies"] < applies:
+            assert session.outcomes.total() < 10 * applies, f"nearly everything is refused: {session.outcomes}"
+            session.round()
+    with capsys.disabled():
+        print(dict(session.outcomes))
 
 
 def test_a_failed_update_is_not_recorded_as_reached(tofu, cluster):

@@ -91,6 +91,11 @@ mod long {
 
     #[test]
     fn opentofu() {
-        pytest("test_opentofu.py");
+        pytest_matching("test_opentofu.py", "not random_edits");
+    }
+
+    #[test]
+    fn opentofu_random_edits() {
+        pytest_matching("test_opentofu.py", "random_edits");
     }
 }

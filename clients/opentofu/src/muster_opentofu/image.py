@@ -63,14 +63,14 @@ class Image(Resource):
                 raise
             self.warn_refused(refusal)
 
-    def create(self, config: State, planned: State) -> State:
+    def create(self, planned: State) -> State:
         job = self._add(planned, dry_run=False)
         created = self.find(planned["name"])
         if created is None:
             raise muster.Error(f"job {job.id} has added the image, but it has been removed since")
         return resolve(planned, created)
 
-    def update(self, prior: State, config: State, planned: State) -> State:
+    def update(self, prior: State, planned: State) -> State:
         """Records another path to the same content."""
         return planned
 

@@ -6,7 +6,8 @@ from tf.schema import Attribute
 from tf.types import Bool, List, Map, Number, Set, String, Unknown
 
 from .described import Described, field
-from .values import State
+from .devices import DEVICE_LISTS, DISK_KEYS, KEYS_WITHOUT_DEFAULT, deleted_keys, is_plain_edit
+from .values import State, is_known, without_nulls
 
 
 class Instance(Described):
@@ -42,18 +43,31 @@ class Instance(Described):
     ]
 
     def ask(self, description: State, options: State, uuid: str | None, *, absent: bool = False) -> v1.ChangePlan:
-        return self.provider.client.plan_instance(
+        previous = options.get("previous", {})
+        plan = self.provider.client.plan_instance(
             description,
             absent=absent,
             allow_restart=bool(options.get("allow_restart")),
             allow_data_loss=bool(options.get("allow_data_loss")),
             uuid=uuid,
+            previous=previous,
         )
+        # An older master ignores `previous`, and would keep deleted keys or change the wrong device.
+        if not plan.submit.operation.instance_apply.HasField("expected_changes"):
+            for name, entries in previous.items():
+                if not is_plain_edit(entries, description[name]):
+                    raise muster.Error(
+                        f"a master before 0.4.0 may change other {name} than the plan shows: upgrade it first"
+                    )
+        return plan
 
     def current(self, plan: v1.ChangePlan) -> State:
         if not plan.HasField("current_instance"):
             return {}
-        return muster.describe(plan.current_instance) | {
+        described = muster.describe(plan.current_instance)
+        return described | {
+            # A description cannot have the other keys, such as I/O limits.
+            "disks": [{key: disk[key] for key in DISK_KEYS if key in disk} for disk in described["disks"]],
             "id": plan.instance.uuid,
             "serial": plan.instance.serial,
             "addresses": [nic.ip for nic in plan.instance.nics],
@@ -69,6 +83,17 @@ class Instance(Described):
             self.warn("May restart a guest", "The steps are not known yet, and allow_restart is set.")
         if self.is_unchecked and config["allow_data_loss"]:
             self.warn("May destroy data", "The steps are not known yet, and allow_data_loss is set.")
+        for name in DEVICE_LISTS:
+            if is_known(planned[name]):
+                self._warn_of_kept_keys(name, without_nulls(prior[name] or []), without_nulls(planned[name] or []))
         if planned["nics"] != prior["nics"]:
             return planned | {"addresses": Unknown, "macs": Unknown}
         return planned
+
+    def _warn_of_kept_keys(self, name: str, before: list[State], after: list[State]) -> None:
+        """Names the keys that the plan shows as deleted, although their values stay."""
+        kept = deleted_keys(before, after)
+        if name in self.configured:
+            kept = [key for key in kept if key in KEYS_WITHOUT_DEFAULT]
+        if kept:
+            self.warn(f"Keeps values of {name}", f"These keys only leave the state: {', '.join(kept)}.")

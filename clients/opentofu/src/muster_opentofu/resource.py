@@ -40,6 +40,8 @@ class Resource(ABC):
         self.replaced_by: list[str] = []
         """The attributes whose planned change forces a replacement."""
         self.is_unchecked = False
+        self.is_planning = False
+        """Whether the call plans a creation or a change, which OpenTofu also does before a destroy."""
         self.diagnostics = Diagnostics()
 
     @abstractmethod
@@ -63,11 +65,11 @@ class Resource(ABC):
         """Runs the removal as a dry run."""
 
     @abstractmethod
-    def create(self, config: State, planned: State) -> State:
+    def create(self, planned: State) -> State:
         """Creates the object, and never adopts an existing one."""
 
     @abstractmethod
-    def update(self, prior: State, config: State, planned: State) -> State:
+    def update(self, prior: State, planned: State) -> State:
         """Changes the object in place."""
 
     @abstractmethod
@@ -83,10 +85,16 @@ class Resource(ABC):
         """Checks a creation, which may be the second half of a replacement: OpenTofu does not tell."""
         can_ask = self.provider.is_connected and is_known(config["name"])
         if can_ask and (existing := self.find(config["name"])):
-            if existing["id"] not in self.provider.ids_in_state:
+            if existing["id"] in self.provider.ids_in_state:
+                self.check_replace(existing, config)
+                self.warn_unchecked(f"The new {self.kind} can be checked only after the old one has been destroyed.")
+            elif self.configured:
+                # Only the first plan of a replacement has private data. Its apply would destroy the old object in vain.
                 raise self.already_exists(config["name"])
-            self.check_replace(existing, config)
-            self.warn_unchecked(f"The new {self.kind} can be checked only after the old one has been destroyed.")
+            else:
+                # With create_before_destroy, OpenTofu deposes the old object and then repeats this call. It restores
+                # that object if the creation fails, but not if this call does.
+                self.warn_refused(self.already_exists(config["name"]))
         elif can_ask and is_known(config):
             self.check_create(config)
         else:
@@ -106,12 +114,15 @@ class Resource(ABC):
             case muster.Refused(reason="already_exists", object_kind=self.kind):
                 advice = (
                     "Choose another name. If an interrupted apply has created it, import it with this resource's "
-                    f"address:\n  tofu import muster_{self.kind}.NAME {error.object_name}"
+                    f"address:\n  tofu import muster_{self.kind}.NAME {error.object_name}\n"
+                    "To replace it under the same name, remove create_before_destroy."
                 )
             case muster.Refused(reason="conflict"):
                 advice = "It has changed since OpenTofu read it. Make a new plan, without -refresh=false."
             case muster.Refused(reason="immutable"):
                 advice = "Restore the value in the configuration. To replace or destroy it, run tofu taint first."
+            case muster.Denied() | muster.Refused(reason="quota_exceeded") if self.is_planning:
+                advice = "If this stops tofu destroy, add -refresh=false."
             case _:
                 return str(error)
         return f"{error}\n\n{advice}"
@@ -125,7 +136,7 @@ class Resource(ABC):
         self.warn("Not checked until apply", cause)
 
     def warn_refused(self, refusal: muster.Refused) -> None:
-        self.warn_unchecked(f"{refusal}\n\nThe apply fails unless another of its changes resolves this first.")
+        self.warn_unchecked(f"{self.explain(refusal)}\n\nThe apply fails unless another change resolves this first.")
 
     def warn_unknown(self, config: State) -> None:
         unknown = ", ".join(name for name, value in config.items() if not is_known(value))

@@ -98,6 +98,7 @@ class Servicer(ProviderServicer):
             if config is None:
                 resource.plan_destroy(prior)
             else:
+                resource.is_planning = True
                 planned = resource.plan_update(prior, config) if prior else resource.plan_create(config)
                 response.planned_state.CopyFrom(to_dynamic_value(planned))
             for name in resource.replaced_by:
@@ -117,7 +118,8 @@ class Servicer(ProviderServicer):
                     resource.destroy(prior)
                     state = None
                 else:
-                    state = resource.update(prior, config, planned) if prior else resource.create(config, planned)
+                    state = resource.update(prior, planned) if prior else resource.create(planned)
+                    # Only the names: `config` has the values that ignore_changes kept out of the plan.
                     response.private = json.dumps(sorted(without_nulls(config))).encode()
             except PartialFailure as failure:
                 state = failure.state
