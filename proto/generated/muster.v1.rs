@@ -2032,6 +2032,9 @@ pub struct RehearseBegin {
     /// Paths that may differ, with all below them.
     #[prost(string, repeated, tag = "7")]
     pub ignored: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Reports each script's answer to each case, and makes no comparison. Since protocol 5.
+    #[prost(bool, tag = "8")]
+    pub answers_only: bool,
 }
 /// A part of a file, at most 1 MiB. The parts of a file follow each other.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2049,7 +2052,7 @@ pub struct SentFile {
 /// What is found, as it is found.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RehearseReport {
-    #[prost(oneof = "rehearse_report::Report", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "rehearse_report::Report", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub report: ::core::option::Option<rehearse_report::Report>,
 }
 /// Nested message and enum types in `RehearseReport`.
@@ -2072,7 +2075,21 @@ pub mod rehearse_report {
         /// Older nodes do not send it, and older clients skip it.
         #[prost(message, tag = "7")]
         Checks(super::RehearsalChecks),
+        /// Only with answers_only.
+        #[prost(message, tag = "8")]
+        Answer(super::RehearsalAnswer),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RehearsalAnswer {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+    /// Its name is DIRECTORY/SCRIPT.
+    #[prost(message, optional, tag = "2")]
+    pub script: ::core::option::Option<ScriptResult>,
+    /// It asked for something that the sandbox lacks, such as the network, so its real answer may differ.
+    #[prost(bool, tag = "3")]
+    pub is_blind: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RehearsalBegun {
@@ -21894,6 +21911,40 @@ pub mod notification_service_server {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RehearseLossRequest {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RehearseLossResponse {
+    /// Its full name.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// The running instances whose primary it is, in the order of their recovery.
+    #[prost(message, repeated, tag = "2")]
+    pub instances: ::prost::alloc::vec::Vec<RehearsedRecovery>,
+    /// The scripts and nodes whose real answers are not known, in words. They were taken to allow everything.
+    #[prost(string, repeated, tag = "3")]
+    pub doubts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RehearsedRecovery {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// It has on_failure=recover.
+    #[prost(bool, tag = "2")]
+    pub wanted: bool,
+    /// The node on which it would run; empty if it would stay down.
+    #[prost(string, tag = "3")]
+    pub node: ::prost::alloc::string::String,
+    /// Why it would stay down.
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+    /// A hook script is that reason.
+    #[prost(bool, tag = "5")]
+    pub denied: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RunAgainRequest {
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
@@ -22267,6 +22318,32 @@ pub mod hook_runs_service_client {
                 .insert(GrpcMethod::new("muster.v1.HookRunsService", "Rehearse"));
             self.inner.streaming(req, path, codec).await
         }
+        /// Plans the automatic recovery from the loss of a node on a copy of the configuration, and runs its guards in the sandbox.
+        /// It changes nothing. Since 0.4.0.
+        pub async fn rehearse_loss(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RehearseLossRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RehearseLossResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HookRunsService/RehearseLoss",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HookRunsService", "RehearseLoss"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -22322,6 +22399,15 @@ pub mod hook_runs_service_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::RehearseInput>>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RehearseStream>, tonic::Status>> + std::marker::Send;
+        /// Plans the automatic recovery from the loss of a node on a copy of the configuration, and runs its guards in the sandbox.
+        /// It changes nothing. Since 0.4.0.
+        fn rehearse_loss(
+            &self,
+            request: tonic::Request<super::RehearseLossRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::RehearseLossResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
     #[derive(Debug)]
     pub struct HookRunsServiceServer<T> {
@@ -22581,6 +22667,51 @@ pub mod hook_runs_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HookRunsService/RehearseLoss" => {
+                    #[allow(non_camel_case_types)]
+                    struct RehearseLossSvc<T: HookRunsService>(pub Arc<T>);
+                    impl<
+                        T: HookRunsService,
+                    > tonic::server::UnaryService<super::RehearseLossRequest>
+                    for RehearseLossSvc<T> {
+                        type Response = super::RehearseLossResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RehearseLossRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HookRunsService>::rehearse_loss(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RehearseLossSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -36,6 +36,14 @@ pub(crate) struct RehearseFlags {
     /// Only this script, for example instance-add-pre.d/20-quota
     #[arg(value_name = "DIR/SCRIPT", value_parser = script_path)]
     pub(crate) script: Option<ScriptPath>,
+    /// Rehearse the automatic recovery from the loss of NODE instead, with the scripts that are deployed
+    #[arg(
+        long,
+        value_name = "NODE",
+        value_parser = values::node,
+        conflicts_with_all = ["script", "set", "cases", "last", "job", "node", "as_caller", "over", "ignore"]
+    )]
+    pub(crate) lose: Option<NodeName>,
     /// Test the hook directories in DIR before you deploy them
     #[arg(long, value_name = "DIR")]
     pub(crate) set: Option<PathBuf>,

@@ -59,6 +59,7 @@ Examples:
   gnt-hooks rehearse --set ~/hooks --last 30d
   gnt-hooks rehearse instance-add-pre.d/20-quota --node node2 --job 812
   gnt-hooks rehearse --set . --cases cases.json
+  gnt-hooks rehearse --lose node2
 
 Nothing on the nodes is changed, and the scripts have no access to the network, daemons or other processes.")]
     Rehearse(RehearseFlags),

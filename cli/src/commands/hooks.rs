@@ -42,7 +42,10 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: HooksVerb) -> Result
         HooksVerb::Explain(flags) => explain(connection, flags).await,
         HooksVerb::Run(flags) => hook_runs::run(connection, flags).await,
         HooksVerb::History(flags) => hook_runs::history(connection, flags).await,
-        HooksVerb::Rehearse(flags) => rehearse::run(connection, flags).await,
+        HooksVerb::Rehearse(flags) => match &flags.lose {
+            Some(node) => super::rehearse_loss::run(connection, node, flags.json.json).await,
+            None => rehearse::run(connection, flags).await,
+        },
         HooksVerb::Cases(flags) => hook_cases::cases(connection, flags).await,
         HooksVerb::Init { dir, version, host, json } => {
             let version = version_of(connection, version, &host).await;

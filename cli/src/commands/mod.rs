@@ -45,6 +45,7 @@ mod placement;
 mod project;
 mod reconcile;
 mod rehearse;
+mod rehearse_loss;
 mod remote;
 mod remote_secrets;
 mod restore;

@@ -135,6 +135,7 @@ fn trial(file: &Path, flags: RehearseFlags) -> Result<Trial, Failure> {
         data_dir: DataDir::Recorded(data),
         overlays: overlays.collect::<Result<_, Failure>>()?,
         ignored: flags.ignore,
+        answers_only: false,
     })
 }
 

@@ -76,6 +76,7 @@ impl OnNode {
                 self.summaries.push(summary);
                 text
             }
+            Report::Answer { .. } => String::new(),
             Report::Remark(remark) => {
                 let text = if remark.grade == Grade::Note { String::new() } else { remark_lines(&remark) };
                 self.remarks.push(remark);

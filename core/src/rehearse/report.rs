@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Grade;
+use crate::hooks::ScriptResult;
 
 /// One message in the stream of a rehearsal on a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +25,13 @@ pub enum Report {
     Remark(Remark),
     /// The progress of the checks, which follow the summaries.
     Checks(CheckProgress),
+    /// A script's answer to a case, in a rehearsal that only asks for answers. Its name is `DIRECTORY/NAME`.
+    Answer {
+        job: u64,
+        script: Box<ScriptResult>,
+        /// It asked for something that the sandbox lacks.
+        is_blind: bool,
+    },
 }
 
 /// The progress of the checks on a node.

@@ -135,6 +135,7 @@ async fn rehearse(
         data_dir: DataDir::Own(hooks.agent.facts().data_dir().to_owned()),
         overlays: (0..begin.overlays).map(overlay).collect(),
         ignored: begin.ignored.into_iter().map(PathBuf::from).collect(),
+        answers_only: begin.answers_only,
     };
     let mut trial = trial.start().await.map_err(failed)?;
     while let Some(report) = trial.next().await.map_err(failed)? {

@@ -12,7 +12,7 @@
 //! | `guest_reports`, `running_guests` | the status of instances, from the nodes' reports |
 //! | `durable`, `event_log`, `problems`, [`notifications`] | records outside the configuration, events, and their delivery |
 //! | `state`, [`master`] | the structures that own the subsystems above |
-//! | `backup_tasks` | the scheduler of backups, uploads and drills |
+//! | `backup_tasks`, `loss_rehearsal` | the scheduler of backups, uploads and drills; the rehearsal of a recovery |
 //! | `checks`, `volumes`, `monitor` | the checks of `verify`, and the tasks that turn their findings into problems and events |
 //! | `admission` | the checks with the nodes that every job passes |
 //! | `candidate_calls`, `master_calls`, `effects`, `commits` | execution of the engine's effects |
@@ -40,6 +40,7 @@ pub(crate) mod hookset;
 pub mod host_facts;
 pub(crate) mod http_client;
 pub(crate) mod images;
+pub(crate) mod loss_rehearsal;
 pub(crate) mod lost_volumes;
 pub mod master;
 pub(crate) mod master_address;

@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use super::{access::Call, command::PLACES, history, hook_cases, query::nodes_named, rehearse};
 use crate::{
-    leader::cluster_handle::ClusterHandle,
+    leader::{cluster_handle::ClusterHandle, loss_rehearsal::rehearse_loss, state::LeaderState},
     nodes::{CallError, NodeClient, RunHooks},
 };
 
@@ -37,7 +37,7 @@ const NOT_A_JOB: u64 = 1 << 62;
 type Events = Pin<Box<dyn Stream<Item = Result<v1::RunAgainEvent, Status>> + Send>>;
 
 pub(crate) struct HookRuns {
-    pub(crate) handle: ClusterHandle,
+    pub(crate) term: std::sync::Arc<LeaderState>,
     pub(crate) store: PathBuf,
     /// Where this host's node has the cluster's facts.
     pub(crate) data_dir: PathBuf,
@@ -51,8 +51,8 @@ impl HookRunsService for HookRuns {
         let user = call.user();
         let v1::RunAgainRequest { node, directory, script, job_id } = request.into_inner();
         call.audit(|it| (it.target, it.detail) = (node.clone(), format!("{directory}/{script}")));
-        let cluster = self.handle.cluster()?;
-        self.handle.confirm().await?;
+        let cluster = self.term.handle.cluster()?;
+        self.term.handle.confirm().await?;
         if script.is_empty() || script.contains('/') {
             return Err(Status::invalid_argument("specify the script by its file name within its directory"));
         }
@@ -62,10 +62,10 @@ impl HookRunsService for HookRuns {
             return Err(Status::failed_precondition(text));
         }
         let job = self.job(job_id).await?;
-        let again = job.rerun(&directory, self.handle.nodes.local().name());
+        let again = job.rerun(&directory, self.term.handle.nodes.local().name());
         let again = again.map_err(|why| Status::failed_precondition(why.to_string()))?;
         let client =
-            self.handle.nodes.node(&node.name).map_err(|error| told(&node.name.to_string(), error))?;
+            self.term.handle.nodes.node(&node.name).map_err(|error| told(&node.name.to_string(), error))?;
         let place = PLACES.try_acquire().map_err(|_| {
             Status::resource_exhausted("too many commands are in progress on nodes; try again later")
         })?;
@@ -78,7 +78,7 @@ impl HookRunsService for HookRuns {
         let (events, stream) = mpsc::channel(EVENTS_MAX);
         let room = |_| Status::internal("a new channel has room");
         events.try_send(Ok(event(Event::Begun(begun)))).map_err(room)?;
-        let run = Run { handle: self.handle.clone(), client, script, again, events, _place: place };
+        let run = Run { handle: self.term.handle.clone(), client, script, again, events, _place: place };
         tokio::spawn(run.watch());
         Ok(Response::new(Box::pin(ReceiverStream::new(stream))))
     }
@@ -89,7 +89,8 @@ impl HookRunsService for HookRuns {
     ) -> Result<Response<v1::ListHookRunsResponse>, Status> {
         let call = Call::of(&request)?;
         let answer =
-            history::search(self.handle.clone(), self.store.clone(), &call, request.into_inner()).await?;
+            history::search(self.term.handle.clone(), self.store.clone(), &call, request.into_inner())
+                .await?;
         Ok(Response::new(answer))
     }
 
@@ -97,11 +98,23 @@ impl HookRunsService for HookRuns {
         &self,
         request: Request<v1::ListHookCasesRequest>,
     ) -> Result<Response<v1::ListHookCasesResponse>, Status> {
-        self.handle.cluster()?;
-        self.handle.store_is_written().await?;
+        self.term.handle.cluster()?;
+        self.term.handle.store_is_written().await?;
         Ok(Response::new(
             hook_cases::list(self.store.clone(), self.data_dir.clone(), request.into_inner()).await?,
         ))
+    }
+
+    async fn rehearse_loss(
+        &self,
+        request: Request<v1::RehearseLossRequest>,
+    ) -> Result<Response<v1::RehearseLossResponse>, Status> {
+        let (call, name) = (Call::of(&request)?, request.into_inner().node);
+        call.audit(|entry| entry.target.clone_from(&name));
+        let cluster = self.term.handle.cluster()?;
+        self.term.handle.confirm().await?;
+        let node = nodes_named(&cluster, std::slice::from_ref(&name))?.remove(0);
+        rehearse_loss(&self.term, &cluster, &node.name, call.user()).await.map(Response::new)
     }
 
     type RehearseStream = rehearse::Reports;
@@ -111,17 +124,17 @@ impl HookRunsService for HookRuns {
         request: Request<Streaming<v1::RehearseInput>>,
     ) -> Result<Response<Self::RehearseStream>, Status> {
         let user = Call::of(&request)?.user();
-        Ok(Response::new(rehearse::open(&self.handle, user, request.into_inner()).await?))
+        Ok(Response::new(rehearse::open(&self.term.handle, user, request.into_inner()).await?))
     }
 }
 
 impl HookRuns {
     /// A job, archived or not.
     async fn job(&self, id: u64) -> Result<Arc<Job>, Status> {
-        if let Some(view) = self.handle.view.job(id) {
+        if let Some(view) = self.term.handle.view.job(id) {
             return Ok(view.job);
         }
-        let found = self.handle.finished_job(id).await?;
+        let found = self.term.handle.finished_job(id).await?;
         found.ok_or_else(|| super::job_access::unknown(id))
     }
 }

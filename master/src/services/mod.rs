@@ -81,7 +81,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
     let queries = query::Queries { term: term.clone(), master: master.clone() };
     let data_dir = master.config.data_dir();
     let access = directory::AccessGrpc { term: term.clone(), store: store.clone() };
-    let hook_runs = hook_runs::HookRuns { handle: handle.clone(), store, data_dir };
+    let hook_runs = hook_runs::HookRuns { term: term.clone(), store, data_dir };
     let watcher = watcher::WatcherGrpc {
         handle: handle.clone(),
         watcher: term.watcher.clone(),

@@ -148,17 +148,23 @@ fn answers(
     Ok(answers)
 }
 
-impl Answered {
-    fn new(run: ScriptRun) -> Self {
-        let outcome = match run.run.answer {
+impl ScriptRun {
+    pub(super) fn outcome(&self) -> ScriptOutcome {
+        match self.run.answer {
             Answer::Exit(0) => ScriptOutcome::Passed,
             Answer::Exit(code) => ScriptOutcome::Failed { code },
             Answer::Signal(signal) => ScriptOutcome::Killed { signal },
             Answer::TimeLimit => ScriptOutcome::TimedOut { limit_ms: 0 },
             Answer::NotExecuted => {
-                ScriptOutcome::NotExecutable { reason: run.reason.clone().unwrap_or_default() }
+                ScriptOutcome::NotExecutable { reason: self.reason.clone().unwrap_or_default() }
             }
-        };
+        }
+    }
+}
+
+impl Answered {
+    fn new(run: ScriptRun) -> Self {
+        let outcome = run.outcome();
         let said = [&run.stderr, &run.stdout].map(|output| output.visible());
         let last = said.iter().find_map(|text| text.lines().rev().find(|line| !line.trim().is_empty()));
         let last: String = last.map(visible_line).unwrap_or_default().chars().take(WORDS_CHARS_MAX).collect();

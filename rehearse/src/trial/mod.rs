@@ -5,6 +5,7 @@
 //! `checks` runs them on a few cases, repeatedly and in other orders, `progress` counts those runs, and `messages` describes the
 //! findings.
 
+mod answers;
 mod checks;
 mod decisions;
 mod messages;
@@ -88,6 +89,8 @@ pub struct Trial {
     pub overlays: Vec<Overlay>,
     /// Paths that may differ, with all below them.
     pub ignored: Vec<PathBuf>,
+    /// Reports what each script answers, and compares nothing.
+    pub answers_only: bool,
 }
 
 /// The reason why scripts could not be tried, in a form that can cross processes.
@@ -141,6 +144,9 @@ impl Trial {
             let setup = Setup { overlays: self.overlays.clone(), files: self.data_files() };
             ScratchMachine::begin(&WorkerProgram::own(worker::ARGUMENT), setup, scripts.all)
         };
+        if self.answers_only {
+            return answers::run(self, &tried, begin, &mut tell);
+        }
         let mut scripts = Scripts::new(WORK_TIME_MAX);
         let work = checks::plan(self, &tried, &mut scripts)?;
         let for_work = begin(scripts)?;

@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 134] = [
+const TABLE: [(&str, Callers); 136] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -36,6 +36,7 @@ const TABLE: [(&str, Callers); 134] = [
     ("/muster.v1.TokenService/ListPending", OPERATORS),
     ("/muster.v1.TokenService/RejectPending", ADMINS),
     ("/muster.v1.OperationService/Submit", OPERATORS),
+    ("/muster.v1.OperationService/Preview", OPERATORS),
     ("/muster.v1.DesiredStateService/PlanChange", OPERATORS),
     ("/muster.v1.AccessService/GetCaller", READERS),
     ("/muster.v1.AccessService/ListProjects", READERS),
@@ -111,6 +112,7 @@ const TABLE: [(&str, Callers); 134] = [
     ("/muster.v1.HookRunsService/RunAgain", ADMINS),
     ("/muster.v1.HookRunsService/ListHookRuns", READERS),
     ("/muster.v1.HookRunsService/ListHookCases", ADMINS),
+    ("/muster.v1.HookRunsService/RehearseLoss", ADMINS),
     ("/muster.v1.HookRunsService/Rehearse", ADMINS),
     ("/muster.v1.MasterService/Exchange", MASTERS),
     ("/muster.v1.MasterService/TakeCopy", MASTERS),

@@ -4,6 +4,7 @@ mod guarded;
 mod jobs;
 mod maintenance;
 mod obstacles;
+mod rehearsal;
 mod resync;
 mod roll;
 mod simulated;

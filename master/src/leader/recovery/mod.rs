@@ -19,6 +19,7 @@ mod state;
 
 pub(crate) use self::{
     guards::keep_guards,
+    planner::{failover_job, fence_job, in_order, loss_job},
     probes::{await_freeze, check_silent},
     readiness::Readiness,
     reconciler::keep,

@@ -115,16 +115,27 @@ impl Planner {
 }
 
 /// Returns the job that marks a node lost, and its reason.
-pub(super) fn loss_job(node: &NodeName) -> (Op, String) {
+pub(crate) fn loss_job(node: &NodeName) -> (Op, String) {
     (NodeRecover { name: node.clone() }.into(), format!("{node} is silent, and other nodes confirm it"))
 }
 
-pub(super) fn fence_job(node: &NodeName) -> (Op, String) {
+pub(crate) fn fence_job(node: &NodeName) -> (Op, String) {
     (NodeFence { name: node.clone() }.into(), format!("{node} is lost"))
 }
 
-pub(super) fn failover_job(instance: &Instance) -> (Op, String) {
+pub(crate) fn failover_job(instance: &Instance) -> (Op, String) {
     (InstanceFailover::recovery(instance).into(), format!("automatic recovery: {} is lost", instance.primary))
+}
+
+/// Lists the instances that the loss of a node recovers, in the order of their recovery.
+pub(crate) fn in_order<'a>(cluster: &'a Cluster, node: &NodeName) -> Vec<&'a Instance> {
+    let mut found: Vec<_> =
+        cluster.instances.values().filter(|it| it.primary == *node && is_covered(cluster, it)).collect();
+    found.sort_by_cached_key(|instance| {
+        let be = cluster.be_of(instance);
+        Reverse((be.start_priority.0, be.memory_mib()))
+    });
+    found
 }
 
 /// Says why a node is exempt from recovery, if it is.
@@ -196,16 +207,8 @@ impl<'a> Pass<'a> {
         self.given.hold.map(str::to_owned)
     }
 
-    /// Lists a node's instances in the order of their recovery.
     fn instances(&self, node: &NodeName) -> Vec<&'a Instance> {
-        let cluster = self.given.cluster;
-        let mut found: Vec<_> =
-            cluster.instances.values().filter(|it| it.primary == *node && is_covered(cluster, it)).collect();
-        found.sort_by_cached_key(|instance| {
-            let be = cluster.be_of(instance);
-            Reverse((be.start_priority.0, be.memory_mib()))
-        });
-        found
+        in_order(self.given.cluster, node)
     }
 
     fn suspect(&mut self, name: &NodeName) -> String {

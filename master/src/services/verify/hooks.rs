@@ -1,6 +1,6 @@
 //! Checks of a node's hook directories.
 
-use muster_core::{lint::Finding, verify::VerifyCode};
+use muster_core::{lint::Finding, names::NodeName, verify::VerifyCode};
 use muster_proto::v1;
 
 use crate::{leader::checks::Findings, nodes::inactive_scripts::InactiveScripts};
@@ -61,6 +61,13 @@ pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
         }
     }
     carriage_return_findings(hooks, list, findings);
+    for v1::OtherVersionReads { path, variables } in &list.other_version_reads {
+        let text = format!(
+            "{path} reads {}, which only the other hook interface version sets, so it may allow what it should deny: see gnt-hooks lint",
+            variables.join(", ")
+        );
+        findings.warning("node", node, VerifyCode::NodeHooks, text);
+    }
     if let Some(idle) = InactiveScripts::find(list, &hooks.unused) {
         // A guard that everybody takes for granted.
         match idle.has_guards {
@@ -77,6 +84,20 @@ pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
             format!("no operation uses the directory {}{near}", unused.name),
         );
     }
+}
+
+/// Warns of the scripts that block a recovery. Returns advice if that could not be checked.
+pub(super) fn recovery_findings(
+    rehearsed: Result<Vec<(NodeName, String)>, String>,
+    findings: &mut Findings,
+) -> Option<String> {
+    for (node, why) in rehearsed.iter().flatten() {
+        let text = format!(
+            "a hook script would block the recovery from its loss ({why}); let jobs with GANETI_REPAIR=True pass, and check with: gnt-hooks rehearse --lose {node}"
+        );
+        findings.warning("node", node.as_str(), VerifyCode::NodeHooks, text);
+    }
+    rehearsed.err().map(|why| format!("it is not known whether the hook scripts allow a recovery: {why}; see gnt-hooks rehearse --lose NODE"))
 }
 
 fn carriage_return_findings(hooks: &v1::NodeHooks, list: &v1::ListHooksResponse, findings: &mut Findings) {

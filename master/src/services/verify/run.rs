@@ -5,11 +5,16 @@ use std::collections::BTreeSet;
 use muster_proto::v1;
 use tonic::Status;
 
-use super::{exports::ExportReports, hook_sets::hook_set_findings, hooks::hooks_findings};
+use super::{
+    exports::ExportReports,
+    hook_sets::hook_set_findings,
+    hooks::{hooks_findings, recovery_findings},
+};
 use crate::{
     leader::{
         checks::{Busy, advice, check},
         hookset,
+        loss_rehearsal::blocking_guards,
         running_guests::RunningGuests,
         state::LeaderState,
         volumes::PoolReports,
@@ -38,6 +43,8 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let images = image_findings(&term.handle, &reached).await;
     let exports = ExportReports::collect(&term.handle, &before, &reached).await;
     let pools = PoolReports::collect(term, &before, &reached, |_| true).await;
+    let rehearsed =
+        if reached.len() == names.len() { blocking_guards(term, &before).await } else { Ok(Vec::new()) };
     let cluster = term.handle.cluster()?;
     let mut finished = Vec::new();
     for id in busy.finished_since(&term.handle.view) {
@@ -53,11 +60,13 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     for hooks in &hooks {
         hooks_findings(hooks, &mut findings);
     }
+    let mut advice = advice(term, &cluster, &running);
+    advice.extend(recovery_findings(rehearsed, &mut findings));
     findings.all.extend(images);
     findings.all.sort_by_key(|finding| !finding.error);
     Ok(v1::VerifyResponse {
         findings: findings.all.iter().map(Into::into).collect(),
-        advice: advice(term, &cluster, &running),
+        advice,
         nodes_checked: u32::try_from(names.len()).unwrap_or(u32::MAX),
         instances_checked: u32::try_from(cluster.instances.len()).unwrap_or(u32::MAX),
     })
