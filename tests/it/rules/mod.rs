@@ -5,6 +5,7 @@
 
 mod deferral;
 mod denials;
+mod effects;
 mod environment;
 mod graded;
 mod guards;

@@ -6,6 +6,7 @@ mod credentials;
 mod matrix;
 mod quotas;
 mod raw;
+mod results;
 
 use std::process::Command;
 

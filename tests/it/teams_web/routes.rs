@@ -145,7 +145,7 @@ fn every_route_follows_its_rule_and_shows_nothing_of_another_project() {
             .with_token(&add_token(&cluster, &format!("{user} {}", user.replace("user", "token")))),
     });
     // Jobs are authorized and then denied, so each request finds the same cluster.
-    cluster.script(1, "global-pre.d", "10-deny", "echo \"$GANETI_INSTANCE_NAME\"; exit 1");
+    cluster.script(1, "global-pre.d", "10-deny", "echo \"$GANETI_INSTANCE_NAME\"; [ $GANETI_JOB_ID = 0 ]");
     clients[4].send(&web, "PUT", "/2/instances/redvm/shutdown?reason=redreason", "").is(200);
     let job = cluster.job_end(cluster.last_job().id).id;
     let export = clients[0].get(&web, "/console/backups/redvm").between("export=", "&").to_owned();
