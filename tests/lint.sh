@@ -9,7 +9,7 @@ scripts() {
         cut -c 3- | grep -vxFf tests/lint-exempt.txt
 }
 
-scripts '*.sh' | xargs -r shellcheck --external-sources .ci/run deploy/debian/*.post* deploy/examples/hooks/30-second-person
+scripts '*.sh' | xargs -r shellcheck --external-sources .ci/run deploy/debian/*.post* deploy/examples/hooks/[0-9]*
 scripts '*.py' | xargs -r tests/.cache/venv/bin/ruff check --quiet --no-cache
 js=tests/.cache/js/node_modules/.bin
 scripts '*.js' | xargs -r $js/eslint --config tests/js/eslint.config.js

@@ -98,7 +98,7 @@ fn signing_a_client_certificate_keeps_a_foreign_ca_file() {
 fn the_installer_of_examples_and_devcluster_keep_the_sites_files() {
     let folder = tempfile::tempdir().unwrap();
     let files =
-        ["instance-add-pre.d/10-allow-list", "node1/storage/disk"].map(|name| folder.path().join(name));
+        ["effect-create-pre.d/10-allow-list", "node1/storage/disk"].map(|name| folder.path().join(name));
     for file in &files {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, "mine").unwrap();

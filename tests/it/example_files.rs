@@ -8,7 +8,7 @@ use crate::cluster::{Output, run};
 
 const SHELLS: [&str; 2] = ["/bin/sh", "/bin/bash"];
 const WINDOW: &str = "instance-remove-pre.d/20-maintenance-window";
-const ALLOW: &str = "instance-add-pre.d/10-allow-list";
+const ALLOW: &str = "effect-create-pre.d/10-allow-list";
 
 /// A hooks directory with the examples.
 struct Site(TempDir);
@@ -51,7 +51,7 @@ impl Site {
 
     fn allow(&self, file: &[u8], name: &str) -> Output {
         fs::write(self.path().join("allowed-instances"), file).unwrap();
-        self.run(ALLOW, &[("GANETI_INSTANCE_NAME", name)])
+        self.run(ALLOW, &[("GANETI_OPERATION_PATH", &crate::examples::creation_file(self.path(), name))])
     }
 
     #[track_caller]

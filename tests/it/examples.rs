@@ -28,11 +28,19 @@ fn hook(hooks: &Path, entry: &str, version: &str, more: &[(&str, &str)]) -> Outp
     run(command)
 }
 
+/// Writes the operation file of a job that creates an instance, and returns its path.
+pub(crate) fn creation_file(dir: &Path, instance: &str) -> String {
+    let path = dir.join("operation.json");
+    let file = json!({"version": 1, "effects": [{"kind": "create", "after": {"name": instance}}]});
+    fs::write(&path, file.to_string()).unwrap();
+    path.display().to_string()
+}
+
 #[test]
 fn the_allow_list_allows_what_it_names() {
     let dir = tempfile::tempdir().unwrap();
     install(dir.path());
-    let entry = "instance-add-pre.d/10-allow-list";
+    let entry = "effect-create-pre.d/10-allow-list";
     // List, instance, exit code.
     let table = [
         (None, "db1", 0),
@@ -49,13 +57,11 @@ fn the_allow_list_allows_what_it_names() {
             Some(text) => fs::write(file, text).unwrap(),
             None => assert!(!file.exists()),
         }
-        let output = hook(dir.path(), entry, "1", &[("INSTANCE_NAME", instance)]);
+        let output =
+            hook(dir.path(), entry, "1", &[("OPERATION_PATH", &creation_file(dir.path(), instance))]);
         assert_eq!(output.status.code(), Some(code), "{list:?} {instance}: {output}");
         assert!(code == 0 || output.stdout.contains(instance), "{output}");
     }
-    // A guard guards in both versions, and doesn't guess in one that it doesn't know.
-    hook(dir.path(), entry, "2", &[("INSTANCE_NAME", "db1")]).exits(1).says(&["db1 is not on the list"]);
-    hook(dir.path(), entry, "3", &[("INSTANCE_NAME", "web")]).exits(1).says(&["version 3"]);
 }
 
 #[test]
@@ -96,6 +102,21 @@ fn the_maintenance_window_opens_and_closes() {
             assert_eq!(output.status.code(), Some(code), "{windows:?}: {output}");
         }
     }
+}
+
+#[test]
+fn the_maintenance_window_lets_repairs_through() {
+    let dir = tempfile::tempdir().unwrap();
+    install(dir.path());
+    let entry = "instance-failover-pre.d/20-maintenance-window";
+    for (windows, code) in [("# none\n", 75), ("invalid\n", 1)] {
+        fs::write(dir.path().join("maintenance-windows"), windows).unwrap();
+        let about = |repair| [("OP_ID", "OP_INSTANCE_FAILOVER"), ("OP_TARGET", "web1"), ("REPAIR", repair)];
+        hook(dir.path(), entry, "1", &about("False")).exits(code);
+        hook(dir.path(), entry, "1", &about("True")).exits(0);
+    }
+    // It does not guess in a version that it does not know.
+    hook(dir.path(), entry, "3", &[]).exits(1).says(&["version 3"]);
 }
 
 #[test]

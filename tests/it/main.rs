@@ -15,6 +15,7 @@ mod carried_over;
 mod certificates;
 mod clients;
 mod cluster;
+mod cookbook;
 mod copy_failures;
 mod corpus;
 mod crashes;
