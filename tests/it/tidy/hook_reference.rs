@@ -22,6 +22,14 @@ fn the_hook_reference_is_that_of_the_table() {
     super::files::check_generated("docs/hooks/reference.md", &hook_reference());
 }
 
+#[test]
+fn the_effect_reference_is_that_of_the_table() {
+    super::files::check_generated(
+        "docs/hooks/effect-reference.md",
+        &muster_tests::effect_reference::effect_reference(),
+    );
+}
+
 /// The document as it stands in the repository.
 pub(crate) fn documented() -> Document {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/hooks/reference.md");
