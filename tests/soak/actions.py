@@ -300,3 +300,16 @@ async def adjust(soak, instance, _info):
     """Limits a disk, or adds memory and a vCPU, which the guest ignores and later migrations must carry."""
     changes = ["--disk 0:iops_limit=20", "--disk 0:iops_limit=0,bandwidth_limit=1", "-B maxmem=144", "-B vcpus=2"]
     await soak.jobs.run(f"instance modify {instance.random.choice(changes)} {instance.name}")
+
+
+@ACTIONS.entry(2)
+async def guard_data(soak, instance, _info):
+    """Has a guard forbid the loss of an instance's data. No way to lose it may succeed, whichever daemon is dead."""
+    soak.cluster.set_guard(instance.uuid, f'! grep -q {instance.uuid} "$GANETI_OPERATION_PATH"')
+    try:
+        ways = ["remove -f --shutdown-timeout 0", "modify -f --disk 0:remove", "reinstall -f"]
+        line = f"instance {instance.random.choice(ways)} {instance.name}"
+        if await soak.jobs.run(line):
+            raise Finding(f"a guard against the loss of data has not stopped: {line}")
+    finally:
+        soak.cluster.set_guard(instance.uuid, None)

@@ -152,6 +152,19 @@ class Cluster:
             (folder / "disk.raw").write_bytes(image)
             (folder / "os.toml").write_text('image = "disk.raw"\n')
 
+    def set_guard(self, name, script):
+        """Installs a guard against the loss of data on every node that can be the master, or removes it for None."""
+        for node in NODES:
+            path = self.dir / node / "hooks/effect-destroy-data-pre.d" / name
+            if script is None:
+                path.unlink()
+                continue
+            path.parent.mkdir(parents=True, exist_ok=True)
+            staged = path.with_suffix(".new")
+            staged.write_text(f"#!/bin/sh\n{script}\n")
+            staged.chmod(0o755)
+            staged.rename(path)
+
     def inject(self, node, faults):
         """Replaces a node's `faults.toml`."""
         self.report.log(f"faults of {node}: {faults!r}")
