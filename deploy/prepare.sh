@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs what a Debian machine with Rust still lacks, and changes nothing where all is there. It asks for root at most once.
 #
-#   deploy/prepare.sh          a C compiler for the build, and jq for the example hooks
+#   deploy/prepare.sh          a C compiler, for the build
 #   deploy/prepare.sh package  and Debian's packaging tools
 #   deploy/prepare.sh qemu     and what real guests need
 #   deploy/prepare.sh tests    and what all tests need; deploy/test.sh installs only what its groups need
@@ -74,7 +74,6 @@ lacks() {
     ! command -v "$1" >/dev/null
 }
 if lacks cc; then missing="$missing gcc libc6-dev"; fi
-if lacks jq; then missing="$missing jq"; fi
 need() {
     for package; do
         dpkg-query -W -f '${Status}\n' "$package" 2>/dev/null | grep -q ' installed$' || missing="$missing $package"

@@ -31,8 +31,8 @@ fn hook(hooks: &Path, entry: &str, version: &str, more: &[(&str, &str)]) -> Outp
 /// Writes the operation file of a job that creates an instance, and returns its path.
 pub(crate) fn creation_file(dir: &Path, instance: &str) -> String {
     let path = dir.join("operation.json");
-    let file = json!({"version": 1, "effects": [{"kind": "create", "after": {"name": instance}}]});
-    fs::write(&path, file.to_string()).unwrap();
+    let effect = format!(r#"{{"kind":"create","text":"create it","instance":"{instance}"}}"#);
+    fs::write(&path, format!(r#"{{"version":1,"effects":[{effect}]}}"#)).unwrap();
     path.display().to_string()
 }
 
@@ -61,6 +61,13 @@ fn the_allow_list_allows_what_it_names() {
             hook(dir.path(), entry, "1", &[("OPERATION_PATH", &creation_file(dir.path(), instance))]);
         assert_eq!(output.status.code(), Some(code), "{list:?} {instance}: {output}");
         assert!(code == 0 || output.stdout.contains(instance), "{output}");
+    }
+    let path = creation_file(dir.path(), "web");
+    for unknown in [fs::read_to_string(&path).unwrap().replace(":1,", ":2,"), String::new()] {
+        fs::write(&path, unknown).unwrap();
+        hook(dir.path(), entry, "1", &[("OPERATION_PATH", &path)])
+            .exits(1)
+            .says(&["Cannot find the new name"]);
     }
 }
 
