@@ -7,6 +7,8 @@ mod objects;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
+
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -18,7 +20,7 @@ use super::{DirectChange, Job};
 use crate::{
     access::Caller,
     hooks::timestamp,
-    model::Cluster,
+    model::{Cluster, Instance},
     ops::{JobEffects, ObjectKind, Op, Plan},
 };
 
@@ -82,8 +84,8 @@ pub(super) fn operation_file(job: &Job, cluster: Option<&Cluster>, plan: Option<
     let known = before.as_ref().map(|before| (before.uuid(), edits));
     let mut after = cluster_after.and_then(|cluster| target.find(cluster, known));
     // The parameters of one start are in no edit.
-    let effective =
-        states.iter().flatten().find(|it| after.as_ref().is_some_and(|after| after.uuid() == it.uuid));
+    let is_target = |it: &Instance| after.as_ref().is_some_and(|after| after.uuid() == it.uuid);
+    let effective = states.iter().flatten().find(|it| matches!(it, Cow::Owned(it) if is_target(it)));
     if let Some((cluster, instance)) = cluster_after.zip(effective) {
         after = Some(instance_object(cluster, instance));
     }
