@@ -410,7 +410,7 @@ fn what_init_makes_is_clean_also_when_its_examples_are_put_to_use() {
     let again = hooks(&["init", "--dir", dir.to_str().unwrap(), "--json"]).exits(0);
     let made: Value = serde_json::from_str(&again.stdout).unwrap();
     assert_eq!(made["made"].as_array().unwrap().len(), 94, "only the examples were gone");
-    assert_eq!(made["kept"].as_array().unwrap().len(), 140);
+    assert_eq!(made["kept"].as_array().unwrap().len(), 188);
 }
 
 #[test]

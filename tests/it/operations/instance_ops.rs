@@ -197,7 +197,9 @@ fn snapshot_case(op_id: &'static str, prefix: &'static str, arguments: &str, nam
     let (cluster, command) = (cluster_with_web1("--no-start"), format!("instance snapshot {arguments}"));
     cluster.ok("instance snapshot create web1 old");
     cluster.take_dumps();
-    let case = on_web1(&row, &command, &[("SNAPSHOT_NAME", name)]);
+    let mut variables = vec![("SNAPSHOT_NAME", name)];
+    variables.extend((prefix == "instance-rollback").then_some(("INSTANCE_IP", "10.1.2.3")));
+    let case = on_web1(&row, &command, &variables);
     case.denied_on_each_node(&cluster);
     case.allowed(&cluster);
     cluster.instance("web1").snapshots.len()

@@ -37,6 +37,8 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         "DefaultsChange.copy_bandwidth",
         "DisksReplace.auto",
         "ImportSource.remote",
+        // It only changes what the hooks of a dry run see.
+        "InstanceAdd.awaits_uploads",
         "InstanceAdd.clone_of",
         "InstanceAdd.notes",
         "InstanceAdd.project",
@@ -44,6 +46,8 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         "InstanceModify.notes",
         "InstanceModify.project",
         "InstanceModify.runtime_memory_mib",
+        // That master applies no policy to a start.
+        "InstanceStart.ignore_ipolicy",
         "NetworkAdd.spoof_filter",
         "NetworkModify.spoof_filter",
         "OsAdd.source_sha256",
