@@ -248,8 +248,8 @@ pub struct HooksCall {
     pub policy: HookPolicy,
     /// The node was silent earlier in this job: it is waited for only if a short probe answers.
     pub probe: bool,
-    /// The global directory and those of the effects, run before the operation's own in pre and after it else. Without an own one (an empty
-    /// prefix) it is all that runs.
+    /// The global directory and those of the effects. They run before the operation's own directory in the pre phase, and
+    /// after it otherwise. With an empty prefix, they are all that runs.
     pub global: Option<GlobalRun>,
     /// Files that the node makes for the run: variable and content.
     pub files: BTreeMap<String, String>,

@@ -83,7 +83,7 @@ pub fn cases_of(job: &Job) -> Vec<HookCase> {
     cases.collect()
 }
 
-/// What the scripts of a directory answered. Those of a global or effect directory have its name before theirs.
+/// Returns the answers of a directory's scripts. In a report, a global or effect directory's name precedes those of its scripts.
 fn answers_in(report: &NodeReport, directory: &str) -> BTreeMap<String, ScriptOutcome> {
     let prefix = HookPhase::of_directory(directory).map_or("", |(prefix, _)| prefix);
     let is_global = prefix == GLOBAL_PREFIX || EffectKind::of_prefix(prefix).is_some();

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`cluster_handle`] | shared access to the configuration, the nodes and the driver |
 //! | `events`, [`host_facts`], [`enrol`] | event hooks, stored host facts, enrolment of new nodes |
-//! | `reconcile`, `patience` | the parts that reconcilers share: fresh node states, busy instances, back-off, submission; time limits |
+//! | `reconcile`, `patience` | the parts that reconcilers share, such as back-off and submission; time limits for nodes |
 //! | `hookset`, `images`, `mirrors` | distribution of the hook set and of images, and repair of mirrors |
 //! | `watcher`, `backups`, `lost_volumes` | automatic restarts of guests; the records of backups, and of missing volumes |
 //! | `comparison`, `stray_guests` | the comparison of the configuration with the nodes, and guests on the wrong node |

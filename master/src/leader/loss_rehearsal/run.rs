@@ -1,4 +1,4 @@
-//! Rehearses the loss of nodes: `gnt-hooks rehearse --lose`, and the check of `gnt-cluster verify` for guards that block recovery.
+//! Rehearses the loss of nodes, for `gnt-hooks rehearse --lose` and `gnt-cluster verify`.
 
 use std::{collections::BTreeSet, time::Duration};
 
