@@ -28,7 +28,11 @@ pub fn effect_reference() -> String {
         effects.extend(is_open.then_some("and others, by what it finds"));
         effects.extend(submits.then_some("those of the jobs that it submits"));
         let effects = if effects.is_empty() { "none".to_owned() } else { effects.join(", ") };
-        let command = if row.command.is_empty() { String::new() } else { format!("`{}`", row.command) };
+        let command = if row.command.is_empty() {
+            String::new()
+        } else {
+            format!("`{}`", row.command.replace(", ", "`, `"))
+        };
         text += &format!(
             "| `{}` | {command} | {effects} |
 ",
