@@ -196,3 +196,13 @@ def test_a_change_waits_for_a_backup_and_a_dead_node_changes_nothing(cluster, ad
         assert current(admin, "saved").serial == before.serial
     finally:
         cluster.control(f"start {before.primary}")
+
+
+def test_a_request_id_finds_its_job_after_a_new_plan(admin):
+    create(admin, "repeated")
+    described = {"name": "repeated", "notes": "once"}
+    first = admin.submit(admin.plan_instance(described).submit, request_id="repeated-1")
+    admin.wait(first)
+    admin.apply(admin.plan_instance({"name": "repeated", "notes": "drifted"}))
+    again = admin.submit(admin.plan_instance(described).submit, request_id="repeated-1")
+    assert again == first

@@ -2,6 +2,7 @@
 //! versions of the hook interface.
 
 mod changes;
+mod escapes;
 mod instances;
 mod pci;
 mod scripts;
