@@ -102,4 +102,7 @@ fn a_rehearsal_shows_who_lacks_room_and_survives_the_master() {
         cluster.ok("node list --no-headers --units=m -o mtotal node2").stdout.trim().parse::<u64>().unwrap();
     cluster.ok(&format!("instance add -t diskless -n node2 -m {free}M -o none --force hog"));
     cluster.gnt(LOSE).exits(1).says(&["web1   stays down", "memory", "db1    comes back on node3"]);
+
+    cluster.devcluster(&["kill", "node3"]).exits(0);
+    cluster.gnt(LOSE).exits(1).says(&["db1    stays down"]);
 }

@@ -1,8 +1,8 @@
 //! Plays the loss of a node on a copy of the configuration, with a real engine and the planner's own jobs.
 //!
-//! Pure. Every call to a surviving node succeeds, and the caller supplies the answers of the pre hooks.
+//! Pure. Every call to a node that answers now succeeds, and the caller supplies the answers of the pre hooks.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use muster_core::{
     access::Caller,
@@ -38,6 +38,8 @@ enum Stage {
 
 pub(super) struct Loss {
     node: NodeName,
+    /// The lost node, and those that are unreachable already.
+    silent: BTreeSet<NodeName>,
     instances: Vec<Instance>,
     engine: Engine,
     now: Now,
@@ -65,8 +67,11 @@ impl Loss {
                 cluster.nodes.values().find(|it| it.master_candidate && !it.offline && it.name != *node);
             cluster.master = successor.map_or(node, |it| &it.name).clone();
         }
+        let mut hosts = hosts.clone();
+        hosts.unreachable.insert(node.clone());
         let mut loss = Loss {
             node: node.clone(),
+            silent: hosts.unreachable.clone(),
             instances,
             engine: Engine::new(cluster.master.clone(), Some(cluster)),
             now: Now { wall_ms, mono_ms: 0 },
@@ -77,8 +82,6 @@ impl Loss {
             failovers: BTreeMap::new(),
             questions: Vec::new(),
         };
-        let mut hosts = hosts.clone();
-        hosts.unreachable.insert(node.clone());
         loss.feed(Input::Hosts(hosts));
         loss.declaration = loss.submit(loss_job(node));
         loss
@@ -200,9 +203,9 @@ impl Loss {
     }
 
     fn run_hooks(&mut self, call: HooksCall) -> Option<Input> {
-        let answer = if call.node == self.node {
+        let answer = if self.silent.contains(&call.node) {
             NodeAnswer::NotReached {
-                why: NotReached::new("it is lost".to_owned()),
+                why: NotReached::new("it does not answer".to_owned()),
                 partial: HookResult::default(),
             }
         } else if matches!(call.id.step, CallStep::Hooks(HookPhase::Pre) | CallStep::Place) {
@@ -215,8 +218,8 @@ impl Loss {
     }
 
     fn execute(&self, call: &Call) -> CallAnswer {
-        if matches!(call, Call::Node(node, _) if *node == self.node) {
-            return CallAnswer::NotReached("it is lost".to_owned());
+        if matches!(call, Call::Node(node, _) if self.silent.contains(node)) {
+            return CallAnswer::NotReached("it does not answer".to_owned());
         }
         let mut output = Output::default();
         if let Call::Node(_, NodeCall::Mirror(MirrorCall::Revoke { copies, .. })) = call {

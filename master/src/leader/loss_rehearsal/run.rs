@@ -70,6 +70,9 @@ pub(crate) async fn rehearse_loss(
     node: &NodeName,
     user: String,
 ) -> Result<v1::RehearseLossResponse, Status> {
+    // A node that has just died must not count as a target.
+    let online = Vec::from_iter(cluster.nodes.values().filter(|it| !it.offline).map(|it| it.name.clone()));
+    term.handle.nodes.refresh_live(&online).await;
     let (tried, others) =
         triage(&Readiness::new(&term.recovery, &term.watcher, &term.handle, cluster), cluster, node);
     let mut sandboxes = Sandboxes { handle: &term.handle, user, doubts: BTreeSet::new() };
