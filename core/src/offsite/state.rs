@@ -189,6 +189,11 @@ impl Offsite {
         uploads.map(|it| it.sequence).chain(taken_over).max().unwrap_or(0)
     }
 
+    /// Returns the highest sequence number of a backup of an instance whose failed drill still stands.
+    pub(crate) fn failed_drill_sequence(&self, instance: Uuid) -> u64 {
+        self.failure(&TaskKey::drill(instance)).map_or(0, |failure| failure.sequence)
+    }
+
     /// Returns the newest recorded upload of an instance to a remote.
     pub fn upload(&self, instance: Uuid, remote: Uuid) -> Option<Upload> {
         let history = self.histories.get(&instance)?;

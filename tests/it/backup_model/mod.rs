@@ -85,6 +85,12 @@ fn no_good_backup_is_pruned_or_passed_over_and_no_evidence_is_forgotten() {
     assert_eq!(actions.len(), scenario::ACTION_COUNT, "only {actions:?}");
 }
 
+/// A drill fails while the clock is a year ahead, and that backup is lost with the site.
+#[test]
+fn a_new_backup_can_disprove_the_failed_drill_of_a_lost_one_from_the_future() {
+    scenario::run(&mut simulated::Simulated::new(), 3_287_701_430, 60);
+}
+
 mod long {
     use super::{real::Real, scenario};
 

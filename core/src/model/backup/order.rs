@@ -43,5 +43,7 @@ pub fn next_sequence(cluster: &Cluster, instance: &Instance, now_ms: u64) -> u64
         }
     }
     known = known.max(cluster.offsite.highest_sequence(instance.uuid));
+    // Only the drill of a backup that is at least as new ends a failure, and the backup that has failed may be gone.
+    known = known.max(cluster.offsite.failed_drill_sequence(instance.uuid));
     now_ms.max(known.saturating_add(1))
 }
