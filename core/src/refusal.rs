@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 macro_rules! reasons {
     ($(#[$doc:meta] $name:ident = $text:literal $(by $constructor:ident)?,)+) => {
-        /// The class of a refusal. Programs rely on the texts, which `docs/api.md` lists.
+        /// The class of a refusal. Programs rely on the texts, which `docs/automation/grpc.md` lists.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
         pub enum Reason {
             $(#[$doc] #[serde(rename = $text)] $name,)+

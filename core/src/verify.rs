@@ -1,4 +1,4 @@
-//! The codes of findings and problems, each with its title and remedy. docs/cluster.md explains them.
+//! The codes of findings and problems, each with its title and remedy. docs/cluster/settings.md explains them.
 
 macro_rules! codes {
     (#[$doc:meta] $name:ident: $($variant:ident = $text:literal, $title:literal, $remedy:literal;)+) => {

@@ -1,4 +1,4 @@
-"""Measures every path that copies a disk, beside `qemu-img convert`. See docs/performance.md, "Disk copies".
+"""Measures every path that copies a disk, beside `qemu-img convert`. See docs/reference/performance.md, "Disk copies".
 
 small, large  an ext4 with 0.15 and 1.5 GiB of this host's /usr
 sparse        the small one on a disk of 2 TiB

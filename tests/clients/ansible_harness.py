@@ -22,7 +22,7 @@ class Controller:
             "LC_ALL": "C.UTF-8",
             "PYTHONDONTWRITEBYTECODE": "",
         }
-        script = code_block("ansible.md", "ansible-galaxy")
+        script = code_block("automation/ansible.md", "ansible-galaxy")
         if package_dir:
             programs, script = Path(sys.executable).parent, re.sub(r"pip .*\n", "", script)
             self.env["PYTHONPATH"] = package_dir
@@ -32,7 +32,7 @@ class Controller:
         self.env["PATH"] = f"{programs}:{os.environ['PATH']}"
         run(script, cwd=copy_checkout(home / "checkout"), env=self.env)
         for name in "guests.yml", "snapshot.yml", "site.yml", "muster.yml":
-            (home / name).write_text(code_block("ansible.md", f"# {name}"))
+            (home / name).write_text(code_block("automation/ansible.md", f"# {name}"))
 
     def run(self, command, env, exits=0):
         result = run(command, cwd=self.home, env=self.env | env, exits=exits)

@@ -40,10 +40,10 @@ def test_the_manuals_playbooks_converge_and_check_mode_shows_a_denial(cluster, a
     converges("ansible-playbook site.yml", shop)
     assert {job["reason"] for job in cluster.jobs() if job["op_id"] == "OP_OS_ADD"} == {"site setup"}
     cluster.gnt("project modify shop --networks shop-lan")
-    converges(code_block("ansible.md", "playbook guests.yml\n"), shop)
+    converges(code_block("automation/ansible.md", "playbook guests.yml\n"), shop)
 
     cluster.gnt("cluster modify --hooks-version 2")
-    check = code_block("ansible.md", "--check")
+    check = code_block("automation/ansible.md", "--check")
     with cluster.hook("disk-grow-pre.d", "echo ask the storage team; exit 1"):
         assert "50-guard on node1: ask the storage team" in ansible.run(check, shop, exits=2).stdout
     diff = ansible.run(check, shop).stdout

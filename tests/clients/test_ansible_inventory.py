@@ -43,7 +43,7 @@ def test_groups_by_tag_project_and_node(cluster, ansible):
 
 
 def test_the_manuals_snapshot_play_sees_only_the_tokens_project(cluster, ansible):
-    result = ansible.run(code_block("ansible.md", "-i muster.yml"), cluster.team("shop"))
+    result = ansible.run(code_block("automation/ansible.md", "-i muster.yml"), cluster.team("shop"))
     assert "other" not in result.stdout
     assert [row["name"] for row in cluster.query("instance snapshot list web1")] == ["before-upgrade"]
 

@@ -29,7 +29,7 @@ def current(client, name):
 
 def test_the_manuals_descriptions_converge(cluster, admin):
     for plan, word in [(admin.plan_network, "subnet:"), (admin.plan_instance, "memory:")]:
-        described = yaml.safe_load(code_block("desired-state.md", word))
+        described = yaml.safe_load(code_block("automation/desired-state.md", word))
         assert admin.apply(plan(described), dry_run=True).dry_run
         assert plan(described).action == "create"
         admin.apply(plan(described))

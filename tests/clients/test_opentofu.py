@@ -21,7 +21,7 @@ DENY = "echo frozen until Monday; exit 1"
 
 
 def manual(text):
-    return code_block("opentofu.md", text)
+    return code_block("automation/opentofu.md", text)
 
 
 class Workspace:

@@ -49,7 +49,7 @@ def refused(reason):
 def test_the_manuals_examples_work_with_a_confined_token(cluster, package_dir):
     def example(text, exits=0):
         env = cluster.team("shop") | {"PYTHONPATH": package_dir}
-        return run([sys.executable, "-c", code_block("python.md", text)], env=env, exits=exits)
+        return run([sys.executable, "-c", code_block("automation/python.md", text)], env=env, exits=exits)
 
     cluster.add_image("debian13")
     with cluster.hook("instance-add-pre.d", "echo no ticket; exit 1"):

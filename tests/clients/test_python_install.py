@@ -26,8 +26,8 @@ def python(request, tmp_path_factory):
     (home / "venv/bin/pip").symlink_to(Path(sys.executable).with_name("pip"))
     env = PIP_OFFLINE | {"PIP_PYTHON": home / "venv/bin/python", "GIT_CONFIG_GLOBAL": "/dev/null"}
     scripts = {
-        "wheel": code_block("python.md", "pip wheel") + code_block("python.md", ".whl"),
-        "git": COMMIT + code_block("python.md", "git+file"),
+        "wheel": code_block("automation/python.md", "pip wheel") + code_block("automation/python.md", ".whl"),
+        "git": COMMIT + code_block("automation/python.md", "git+file"),
     }
     checkout = copy_checkout(home / "checkout")
     run(f". ../venv/bin/activate\n{scripts[request.param]}", cwd=checkout, env=env)
@@ -38,7 +38,7 @@ def python(request, tmp_path_factory):
 
 
 def create_web1(python, env):
-    result = run([python, "-I", "-c", code_block("python.md", "plan_instance")], env=env)
+    result = run([python, "-I", "-c", code_block("automation/python.md", "plan_instance")], env=env)
     assert "done in job" in result.stdout
 
 

@@ -126,7 +126,7 @@ fn repeated_panics_disable_a_task_until_its_record_is_removed() {
             r#"{daemon="node",node="node1",task="upload-expiry"}"#
         ]
     );
-    let manual = fs::read_to_string(tests_dir().join("../docs/background-tasks.md")).unwrap();
+    let manual = fs::read_to_string(tests_dir().join("../docs/internals/background-tasks.md")).unwrap();
     for task in tasks(&metrics, "") {
         assert!(manual.contains(&format!("`{task}`")), "the manual does not list {task}");
     }

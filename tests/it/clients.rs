@@ -31,7 +31,7 @@ fn every_test_file_is_run() {
 
 #[test]
 fn the_manual_lists_every_reason() {
-    let manual = fs::read_to_string(tests_dir().join("../docs/api.md")).unwrap();
+    let manual = fs::read_to_string(tests_dir().join("../docs/automation/grpc.md")).unwrap();
     for reason in Reason::ALL {
         assert!(manual.contains(&format!("| `{}` |", reason.as_str())), "{reason:?}");
     }

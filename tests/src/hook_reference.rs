@@ -31,7 +31,7 @@ const HEAD: &str = "# Hook reference\n\n\
     - \"for each that has one\": once for each disk or NIC that has such a value. `INSTANCE_DISKn_VG` and\n  \
     `INSTANCE_DISKn_PROVIDER` are set in every operation that describes such a disk.\n\
     - \"for each that is set\": once for each such parameter that has a value in any layer; `name` is its name.\n\n\
-    The [parameter reference](../parameters.md) describes the hypervisor, backend, disk and NIC parameters.\n\n\
+    The [parameter reference](../reference/parameters.md) describes the hypervisor, backend, disk and NIC parameters.\n\n\
     In version 2, post scripts receive the variables marked \"yes\" a second time, with the prefix `GANETI_POST_`. These\n\
     describe the target of the operation as it was left or, if it was removed, in its last state.\n\n\
     ## Every operation, in both versions\n\n";

@@ -1,4 +1,4 @@
-//! Generates `docs/parameters.md` from the parameter tables.
+//! Generates `docs/reference/parameters.md` from the parameter tables.
 
 use muster_core::{
     devices::{DISKS_MAX, DeviceSettings, DiskSettings, NICS_MAX, NicSettings},
@@ -36,7 +36,7 @@ Each layer stores only what was set in it, and takes precedence over the layers 
 | one start | `-H`, `-B` | `gnt-instance start` |
 
 The column \"applies\" says when a change reaches a running guest. Until then, `gnt-instance info` shows a change that waits
-for the next start as pending. A NIC's own parameters, set with `--net`, are [hotplugged](devices.md#hotplug) instead.
+for the next start as pending. A NIC's own parameters, set with `--net`, are [hotplugged](../guests/devices.md#hotplug) instead.
 A change of defaults is refused if an instance could no longer start with it.
 
 A path must be below a directory that an admin has allowed with `gnt-cluster modify --allow-path DIRECTORY`.
@@ -104,7 +104,10 @@ fn section<T: Params>(title: &str, intro: &str) -> String {
     let honoured = table(&["name", "values", "default", "applies", "description"], T::TABLE.iter().map(row));
     let mut text = format!("\n## {title}\n{intro}{honoured}");
     let for_teams = Vec::from_iter(T::TABLE.iter().filter(|def| def.is_for_teams).map(|def| code(def.name)));
-    text += &format!("\nA [confined caller](teams.md#confinement) may set only {}.\n", for_teams.join(", "));
+    text += &format!(
+        "\nA [confined caller](../access/teams.md#confinement) may set only {}.\n",
+        for_teams.join(", ")
+    );
     for (alias, names) in T::ALIASES {
         text += &format!(
             "\n`{alias}` sets `{}`.\n",

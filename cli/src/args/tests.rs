@@ -324,7 +324,7 @@ fn every_argument_answers_a_wrong_value_in_plain_words() {
 
 #[test]
 fn the_guide_makes_all_links() {
-    let guide = include_str!("../../../docs/install.md");
+    let guide = include_str!("../../../docs/start/install.md");
     let (_, line) = guide.split_once("\nfor group in ").unwrap();
     let groups = line.split_once(';').unwrap().0.split(' ');
     let mut links: Vec<_> = LINKS.iter().map(|(name, _, _)| name.trim_start_matches("gnt-")).collect();

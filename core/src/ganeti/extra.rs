@@ -28,7 +28,7 @@ pub(super) fn take_passed(extra: &str) -> (Vec<String>, String) {
 pub(super) fn obstacle(extra: &str) -> &'static str {
     match extra.split_whitespace().any(|word| word == "-tpmdev") {
         true => {
-            "kvm_extra has a TPM, whose state is outside Ganeti: see \"Bringing a TPM along\" in the manual's tpm.md"
+            "kvm_extra has a TPM, whose state is outside Ganeti: see \"Bringing a TPM along\" in docs/guests/tpm.md"
         }
         false => {
             "kvm_extra has other QEMU arguments than -device virtio-rng-pci and -device vfio-pci,host=ADDRESS"

@@ -30,7 +30,7 @@ const DEPENDENCIES: [(&str, &str, &str); 4] = [
     (
         r"\b(gnt-debug|ganeti-(?:watcher|cleaner|listrunner)|h(?:bal|check|info|roller|space) .*?(?:-L|--luxi)|harep)\b",
         "needs Ganeti's daemons",
-        "see the command equivalents in docs/from-ganeti.md",
+        "see the command equivalents in docs/start/from-ganeti.md",
     ),
     (
         r"\b(gnt-(?:backup|cluster|filter|group|instance|job|network|node|os|storage))\b",

@@ -1,4 +1,4 @@
-//! Off-site backups in restic repositories, and restore drills. `docs/backup-format.md` describes the snapshots.
+//! Off-site backups in restic repositories, and restore drills. `docs/reference/backup-format.md` describes the snapshots.
 
 mod catalog;
 mod change;

@@ -4,7 +4,7 @@
 //!
 //! 1. Add its row to `hv.rs`, `be.rs`, `disk.rs` or `nic.rs`.
 //! 2. Use it. The node daemon destructures [`HvParams`] without `..`, so an unused row fails the build.
-//! 3. Regenerate `docs/parameters.md` and `docs/hooks/reference.md`; the tests that compare them print how.
+//! 3. Regenerate `docs/reference/parameters.md` and `docs/hooks/reference.md`; the tests that compare them print how.
 //!
 //! Parsing, validation, `info`, list fields, hook and OS variables, exports, gRPC, the remote API and the console all
 //! iterate over [`Params::TABLE`].

@@ -1,5 +1,5 @@
 //! Measures the balancer beside `hbal`, and the allocator: `cargo bench -p muster-core`. It needs `python3`, and Ganeti's
-//! `hbal` and `hcheck` in `PATH`. `docs/performance.md` has the results.
+//! `hbal` and `hcheck` in `PATH`. `docs/reference/performance.md` has the results.
 
 #![expect(
     clippy::unwrap_used,

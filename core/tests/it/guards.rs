@@ -14,7 +14,7 @@ use crate::drive::{Case, Drive, Faults, HookFault, cases};
 const GLOBAL: &str = "global-pre.d";
 /// The operations that `global-pre.d` cannot deny. `docs/hooks/writing.md` lists them.
 const UNGUARDED: [&str; 1] = ["OP_INSTANCE_MIRRORS_SETTLE"];
-/// The operations that record where a guest already is. `docs/placement.md` lists them.
+/// The operations that record where a guest already is. `docs/guests/placement.md` lists them.
 const ADOPTING: [&str; 2] = ["OP_CLUSTER_RECONCILE", "OP_GANETI_INSTANCE_IMPORT"];
 
 fn is_denied(drive: &Drive) -> bool {

@@ -45,7 +45,7 @@ const OWN_PERIOD: Duration = Duration::from_secs(10);
 /// A leaf certificate lives for 365 days and is renewed at two thirds of that.
 const RENEW_DAYS_LEFT: i64 = 122;
 
-/// Starts the tasks; they end with the daemon. docs/background-tasks.md says what is missing without each.
+/// Starts the tasks; they end with the daemon. docs/internals/background-tasks.md says what is missing without each.
 pub(crate) fn start(master: &Master) {
     let (term, events) = (&master.term, &master.events);
     let LeaderState { handle, hook_sets, host_facts, watcher, candidate, .. } = &**term;

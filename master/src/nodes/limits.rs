@@ -85,7 +85,7 @@ pub(super) fn words(duration: Duration) -> String {
 mod tests {
     use super::*;
 
-    /// As docs/nodes.md promises: 8 s for a node that has stopped answering, and 1 s from then on.
+    /// As docs/cluster/nodes.md promises: 8 s for a node that has stopped answering, and 1 s from then on.
     #[test]
     fn r3_a_silent_node_costs_8_s_once_and_then_1_s() {
         let Limits { keepalive, reconnect, probe, again, .. } = Limits::default();

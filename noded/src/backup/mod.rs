@@ -1,4 +1,4 @@
-//! Snapshots and backup generations on a node. `docs/backup-format.md` describes the files.
+//! Snapshots and backup generations on a node. `docs/reference/backup-format.md` describes the files.
 //!
 //! On the primary, a `capture` holds the disks at one moment, and `changes` finds the chunks that differ from the previous
 //! generation. On the backup node, a `directory` has a `layer` and a list of `sums` for each disk of each generation. A `chain`

@@ -1,5 +1,5 @@
 //! The load in a cluster with the fake hypervisor: idle, unless the table `[load]` of the fault file says otherwise.
-//! `docs/load.md` lists its keys.
+//! `docs/monitoring/load.md` lists its keys.
 
 use std::{
     collections::BTreeMap,

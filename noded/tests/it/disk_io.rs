@@ -144,7 +144,7 @@ async fn a_replica_is_as_sparse_as_its_disk_and_zeros_free_both() {
     assert_eq!(space(&one, &two), (3, 3));
 
     qemu_io(&one.bench, "discard -q 5M 1M");
-    assert_eq!(space(&one, &two), (3, 3), "if QEMU's mirror passes TRIM now, update docs/mirrors.md");
+    assert_eq!(space(&one, &two), (3, 3), "if QEMU's mirror passes TRIM now, update docs/storage/mirrors.md");
     qemu_io(&one.bench, "write -q -P 0 6M 2M");
     assert_eq!(space(&one, &two), (1, 1));
     qemu_io(&one.bench, "write -q -z -u 5M 1M");

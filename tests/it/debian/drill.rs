@@ -11,7 +11,7 @@ mod long {
         storage_lab::sh,
     };
 
-    const PAGE: &str = include_str!("../../../docs/restore-drills.md");
+    const PAGE: &str = include_str!("../../../docs/backup/restore-drills.md");
 
     #[test]
     fn a_drill_passes_for_debian_fails_for_a_wiped_boot_disk_and_leaves_nothing() {

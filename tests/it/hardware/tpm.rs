@@ -183,8 +183,12 @@ mod long {
         cluster.ok("instance remove -f --shutdown-timeout 0 web1");
         cluster
             .ok("instance add -t mirror -n node1:node2 -s 8M -m 128M -o packed -H tpm=true --no-nics --no-start web1");
-        let script =
-            include_str!("../../../docs/tpm.md").split("```python\n").nth(1).unwrap().split("```").next();
+        let script = include_str!("../../../docs/guests/tpm.md")
+            .split("```python\n")
+            .nth(1)
+            .unwrap()
+            .split("```")
+            .next();
         let mut python = std::process::Command::new("python3");
         python.args(["-c", script.unwrap()]).arg(state).arg(volume(&cluster, "node1", "web1"));
         crate::cluster::run(python).exits(0);

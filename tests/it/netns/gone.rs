@@ -11,7 +11,7 @@ use super::hosts::{Hosts, daemon, soon};
 use crate::cluster::{Output, devcluster_program, start};
 use crate::tools::not_run;
 
-const PAGE: &str = include_str!("../../../docs/master-is-gone.md");
+const PAGE: &str = include_str!("../../../docs/runbooks/master-is-gone.md");
 const LOOK: &str = "What to look at";
 const CONTINUE: &str = "Continue without the lost hosts";
 const RESTORE: &str = "Restore a backup";

@@ -1,4 +1,4 @@
-//! The failure schedules of `docs/recovery.md`, by their numbers, with a real guest.
+//! The failure schedules of `docs/cluster/high-availability.md`, by their numbers, with a real guest.
 
 use std::{
     fs, thread,

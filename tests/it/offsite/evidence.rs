@@ -115,8 +115,10 @@ fn a_lost_pack_stays_reported_and_no_upload_builds_on_it(cluster: &Cluster) {
     assert_eq!(stored(cluster, "generation"), "1");
 
     // The manual's repair.
-    let manual =
-        include_str!("../../../docs/offsite-backups.md").split_once("### Repairing a remote").unwrap().1;
+    let manual = include_str!("../../../docs/backup/offsite-backups.md")
+        .split_once("### Repairing a remote")
+        .unwrap()
+        .1;
     vault.sh(cluster, manual.split("```\n").nth(1).unwrap()).exits(0);
     assert!(restored(cluster, 1) == disks(cluster, "web1"));
     cluster.ok("backup remote prune vault");

@@ -69,7 +69,7 @@ impl Vault {
 
     /// Returns a block of commands from `site-is-gone.md`, for this repository and a test cluster's name.
     pub(super) fn block(&self, heading: &str, number: usize) -> String {
-        let (_, below) = include_str!("../../../docs/site-is-gone.md")
+        let (_, below) = include_str!("../../../docs/runbooks/site-is-gone.md")
             .split_once(&format!("# {heading}\n"))
             .expect(heading);
         let block = below.split("```\n").skip(1).step_by(2).nth(number).unwrap();

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the Cargo command of docs/install.md on a clone of the last commit, and uses the programs with all sources hidden.
+# Runs the Cargo command of docs/start/install.md on a clone of the last commit, and uses the programs with all sources hidden.
 # Usage: cargo_install.sh DIR
 set -eux
 top=$(cd "$(dirname "$0")/../../.." && pwd)
@@ -7,7 +7,7 @@ cd "$1"
 dir=$PWD
 
 git clone --quiet "$top" clone
-command=$(grep '^cargo install ' "$top/docs/install.md" | sed "s|URL|file://$dir/clone|")
+command=$(grep '^cargo install ' "$top/docs/start/install.md" | sed "s|URL|file://$dir/clone|")
 # Cargo's own checkout goes into a home that is deleted afterwards.
 mkdir home
 for shared in registry config.toml config; do

@@ -20,7 +20,7 @@ fails on 1 'dpkg -i /mnt/muster-gnt_*.deb' 2>refused
 grep 'conflicts with ganeti' refused
 
 : "With another port, it works beside Ganeti, and an upgrade restarts what the admin has enabled."
-sed -n '/^## Beside Ganeti$/,/^## /p' "$MUSTER_LAB_SOURCE/docs/install.md" | sed -n '/^```$/,/^```$/p' | grep -v '^```' >shared/commands
+sed -n '/^## Beside Ganeti$/,/^## /p' "$MUSTER_LAB_SOURCE/docs/start/install.md" | sed -n '/^```$/,/^```$/p' | grep -v '^```' >shared/commands
 on 1 '. /mnt/commands; gnt cluster init prod; ss -ltn | grep :1812'
 daemon=$(on 1 'pgrep -x muster-noded')
 on 1 'apt -y install --reinstall /mnt/muster_*.deb; systemctl is-active muster-noded'
@@ -36,12 +36,12 @@ fails on 1 'systemctl is-enabled muster-web'
 : "A host that was set up by hand keeps its choice of daemons."
 boot 2
 on 2 'dpkg-deb -x /mnt/muster_*.deb unpacked; install -t /usr/sbin unpacked/usr/sbin/*'
-sed -n '/^## Installing with Cargo$/,/^## /p' "$MUSTER_LAB_SOURCE/docs/install.md" | sed -n '/^gnt /p; /^systemd-/p; /^for /,/^done$/p' >shared/commands
+sed -n '/^## Installing with Cargo$/,/^## /p' "$MUSTER_LAB_SOURCE/docs/start/install.md" | sed -n '/^gnt /p; /^systemd-/p; /^for /,/^done$/p' >shared/commands
 on 2 '. /mnt/commands; id muster-web; systemctl enable --now muster-hooksrv'
 daemon=$(on 2 'pgrep -x muster-hooksrv')
 on 2 'apt -y install /mnt/*.deb' >installed 2>&1
 grep 'units in /etc/systemd/system hide' installed
-sed -n '/^## Moving to the packages$/,/^## /p' "$MUSTER_LAB_SOURCE/docs/upgrading.md" | sed -n '/^```$/,/^```$/p' | grep -v '^```' >shared/commands
+sed -n '/^## Moving to the packages$/,/^## /p' "$MUSTER_LAB_SOURCE/docs/cluster/upgrading.md" | sed -n '/^```$/,/^```$/p' | grep -v '^```' >shared/commands
 on 2 '. /mnt/commands; systemctl is-enabled muster-hooksrv; systemctl show -p FragmentPath muster-hooksrv | grep /lib/'
 [ "$(on 2 'pgrep -x muster-hooksrv')" != "$daemon" ]
 [ "$(on 2 'pgrep -c muster-')" = 1 ]

@@ -1,12 +1,12 @@
 #!/bin/sh
-# Three hosts install the packages, run the commands of docs/install.md, and go through a site's life with them.
+# Three hosts install the packages, run the commands of docs/start/install.md, and go through a site's life with them.
 # shellcheck disable=SC2016 # The hosts expand the variables in their commands.
 set -eux
 : "${MUSTER_LAB_SOURCE:?run this through tests/guest/hosts.sh}"
 trap 'for n in 1 2 3; do on $n "journalctl --no-pager | grep -v job.timing | tail -n 25" >&2 || true; done' EXIT
 
 # Prints the commands in one section of the page.
-section() { sed -n "/^## $1\$/,/^## /p" "$MUSTER_LAB_SOURCE/docs/install.md" | sed -n '/^```$/,/^```$/p' | grep -v '^```'; }
+section() { sed -n "/^## $1\$/,/^## /p" "$MUSTER_LAB_SOURCE/docs/start/install.md" | sed -n '/^```$/,/^```$/p' | grep -v '^```'; }
 # Runs a command of the page on the host that its prompt names, on a terminal, with stdin as the keyboard.
 typed() {
     echo "${1#*# }" >shared/typed

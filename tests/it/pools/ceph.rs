@@ -165,7 +165,7 @@ mod long {
         let cluster = guests::cluster(1);
         cluster.ok(&format!("storage add ceph rbd {params}"));
         cluster.ok("instance add -t rbd -n node1 -s 16M -m 32M -o none --no-start web1");
-        // The first removal creates the pool's trash, which a full pool does not allow (docs/ceph.md).
+        // The first removal creates the pool's trash, which a full pool does not allow (docs/storage/ceph.md).
         sh("rbd create --size 1M muster/first; rbd rm --no-progress muster/first");
 
         // An OSD raises each ratio to the one before it.

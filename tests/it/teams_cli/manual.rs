@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, run};
 
 #[test]
 fn the_manual_sets_up_a_second_team_in_at_most_six_commands() {
-    let block = include_str!("../../../docs/teams.md").split("```").nth(1).unwrap().trim();
+    let block = include_str!("../../../docs/access/teams.md").split("```").nth(1).unwrap().trim();
     assert!(block.lines().count() <= 6, "{block}");
     let cluster = Cluster::up(1);
     cluster.os(1, "debian13", "exit 0");

@@ -93,11 +93,11 @@ fn links_and_paths_resolve() {
 
 #[test]
 fn broken_links_and_paths_are_found() {
-    let text = "# A `title`\n[a](#a-title) [b](#other) [c](gone.md) [d](jobs.md#gone) [e](jobs.md)\n\n\
+    let text = "# A `title`\n[a](#a-title) [b](#other) [c](gone.md) [d](cluster/jobs.md#gone) [e](cluster/jobs.md)\n\n\
                 `core/src/gone.rs` `core/src/ops/<object>/` `/etc/muster/gone`\n```\ndeploy/gone.sh --labs\n```\n";
     assert_eq!(
         broken_links("docs/x.md", text),
-        ["#other", "gone.md", "jobs.md#gone"].map(|link| format!("docs/x.md: broken link {link}"))
+        ["#other", "gone.md", "cluster/jobs.md#gone"].map(|link| format!("docs/x.md: broken link {link}"))
     );
     assert_eq!(
         missing_paths("x.md", text),
@@ -121,7 +121,7 @@ fn code_cites_pages_that_exist() {
 fn the_readme_links_to_every_page() {
     let links = links(&read("README.md"));
     let pages = sources("md").into_iter().map(|page| page.path);
-    let manual = pages.filter(|page| page.starts_with("docs/") && !page.starts_with("docs/adr/"));
+    let manual = pages.filter(|page| page.starts_with("docs/") && !page.starts_with("docs/internals/adr/"));
     nothing_found(&manual.filter(|page| !links.contains(page)).collect::<Vec<_>>());
 }
 

@@ -148,7 +148,7 @@ fn the_architecture_names_every_crate() {
 
 #[test]
 fn the_manual_installs_what_the_units_start() {
-    let page = read("docs/install.md");
+    let page = read("docs/start/install.md");
     let installed = page.lines().find(|line| line.starts_with("install -t /usr/sbin ")).unwrap();
     let units = fs::read_dir(top().join("deploy/systemd")).unwrap().map(|unit| unit.unwrap().path());
     for unit in units.filter(|unit| unit.extension().is_some_and(|extension| extension == "service")) {

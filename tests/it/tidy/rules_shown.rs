@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::files::{nothing_found, read, sources};
 
 pub(super) const HOOK_RULES: &str = "docs/hooks/rules.md";
-const MASTERSHIP_RULES: &str = "docs/mastership.md";
+const MASTERSHIP_RULES: &str = "docs/internals/mastership.md";
 
 fn is_rule(word: &str) -> bool {
     let number =

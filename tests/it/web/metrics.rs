@@ -68,9 +68,12 @@ fn a_real_prometheus_reads_the_metrics() {
     cluster.gnt("instance add -t diskless -n node1 -o none --no-start web1").exits(1);
     let web = serve(&cluster, "");
     let page = checked_metrics(&web);
-    let manual = fs::read_to_string(tests_dir().join("../docs/monitoring.md")).unwrap();
+    let manual = fs::read_to_string(tests_dir().join("../docs/monitoring/prometheus.md")).unwrap();
     for name in page.lines().filter_map(|line| names(line.strip_prefix("# TYPE ")?).next()) {
-        assert!(manual.contains(&format!("`{name}`")), "docs/monitoring.md does not describe {name}");
+        assert!(
+            manual.contains(&format!("`{name}`")),
+            "docs/monitoring/prometheus.md does not describe {name}"
+        );
     }
     let (board, rules) = (monitoring("muster.grafana.json"), monitoring("muster.rules.yml"));
     for name in names(&board).chain(names(&rules)) {

@@ -1,1 +1,1 @@
-"""The OpenTofu provider for Muster; see docs/opentofu.md."""
+"""The OpenTofu provider for Muster; see docs/automation/opentofu.md."""

@@ -58,7 +58,7 @@ def listen(server: grpc.Server, socket: str) -> str:
 def main() -> None:
     """Serves OpenTofu until it asks for a shutdown or dies."""
     if "TF_PLUGIN_MAGIC_COOKIE" not in os.environ:
-        sys.exit("This program is a plugin that OpenTofu starts; see docs/opentofu.md.")
+        sys.exit("This program is a plugin that OpenTofu starts; see docs/automation/opentofu.md.")
     # Terminals and CI runners signal the whole process group. OpenTofu then calls StopProvider, and waits for results.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)

@@ -1,7 +1,7 @@
 //! The manifest of an export, in JSON. Version 3 adds a sequence number and the disks' UUIDs to version 1, that of a plain
 //! export, and to version 2, that of a generation.
 //!
-//! An import from a path takes its configuration from here, so [`parse`] trusts nothing. `docs/backup-format.md` has the keys.
+//! An import from a path takes its configuration from here, so [`parse`] trusts nothing. `docs/reference/backup-format.md` has the keys.
 
 use std::{collections::BTreeSet, error::Error, net::IpAddr};
 

@@ -1,7 +1,7 @@
 //! Simulated annealing over end states. It minimizes an objective plus a price on the route from each instance's start.
 //!
 //! While the search is hot, nodes may be overfull at a small penalty. Otherwise large instances could never pass each other.
-//! The constants were tuned on the clusters of `tests/placement/clusters.py`; `docs/performance.md` has the results.
+//! The constants were tuned on the clusters of `tests/placement/clusters.py`; `docs/reference/performance.md` has the results.
 
 use super::{random::Random, route};
 use crate::{

@@ -1,4 +1,4 @@
-//! Copies generations to restic repositories and back. `docs/adr/0024-off-site-backups.md` has the reasons.
+//! Copies generations to restic repositories and back. `docs/internals/adr/0024-off-site-backups.md` has the reasons.
 //!
 //! An `upload` cuts each disk into `segments`, which restic reads through `fuse`. A `download` checks them against the
 //! backup's record. `restic` builds the command lines, and `process` supervises them.

@@ -1,6 +1,6 @@
 //! The checksums of an export's images: `SHA256SUMS`, as `sha256sum` writes and checks it.
 //!
-//! It has the digest of each image, or for one with large holes that of its chunk list. `docs/backup-format.md` describes it.
+//! It has the digest of each image, or for one with large holes that of its chunk list. `docs/reference/backup-format.md` describes it.
 
 use std::{
     collections::BTreeMap,

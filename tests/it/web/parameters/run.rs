@@ -58,7 +58,7 @@ impl Runner<'_> {
         let mut wrong = vec!["nonsense=false".to_owned(), "?nonsense=1".to_owned()];
         if !section.body.is_string() {
             wrong.extend(known.clone().map(|(name, _)| format!("{name}=1.5")));
-            // Muster's default for `hotplug` is neither true nor false (docs/remote-api.md).
+            // Muster's default for `hotplug` is neither true nor false (docs/automation/remote-api.md).
             let unset = known.filter(|(name, _)| section.body.get(name).is_none() && *name != "hotplug");
             let defaults: Vec<String> = unset.map(|(name, default)| format!("{name}={default}")).collect();
             self.same(section, method, &[&defaults.iter().map(String::as_str).collect::<Vec<_>>()]);

@@ -7,7 +7,7 @@
 //!
 //! It makes instances `muster-bench-0`, `muster-bench-1`, ... and puts scripts into the nodes' hook directories.
 //! In the end, and before it begins, it removes them and archives its jobs, those of an earlier run that was killed too: one run
-//! at a time. Compare figures of one machine and one run only. docs/performance.md says what they mean.
+//! at a time. Compare figures of one machine and one run only. docs/reference/performance.md says what they mean.
 
 mod beside;
 mod client;

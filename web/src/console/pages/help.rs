@@ -9,20 +9,46 @@ use crate::{
 };
 
 macro_rules! manual {
-    ($($name:literal)*) => { &[$(($name, include_str!(concat!("../../../../docs/", $name, ".md")))),*] };
+    ($($name:literal => $path:literal,)*) => {
+        &[$(Embedded { name: $name, path: $path, text: include_str!(concat!("../../../../docs/", $path, ".md")) }),*]
+    };
 }
 
-/// Each page's path below `docs`, and its Markdown.
-const PAGES: &[(&str, &str)] = manual! {
-    "access" "audit" "balancing" "boot" "console-pages" "hooks/writing" "hooks/policy" "images" "instance-backups"
-    "instances" "jobs" "load" "maintenance" "networks" "nodes" "notifications" "pools" "problems" "teams"
+struct Embedded {
+    /// The end of its URL, which stays the same when the page moves.
+    name: &'static str,
+    /// Its path below `docs`, without the extension.
+    path: &'static str,
+    text: &'static str,
+}
+
+const PAGES: &[Embedded] = manual! {
+    "access" => "access/users",
+    "audit" => "access/audit",
+    "balancing" => "guests/balancing",
+    "boot" => "guests/boot",
+    "console-pages" => "monitoring/web-console",
+    "hooks/policy" => "hooks/policy",
+    "hooks/writing" => "hooks/writing",
+    "images" => "guests/images",
+    "instance-backups" => "backup/instance-backups",
+    "instances" => "guests/instances",
+    "jobs" => "cluster/jobs",
+    "load" => "monitoring/load",
+    "maintenance" => "cluster/maintenance",
+    "networks" => "guests/networks",
+    "nodes" => "cluster/nodes",
+    "notifications" => "monitoring/notifications",
+    "pools" => "storage/pools",
+    "problems" => "monitoring/problems",
+    "teams" => "access/teams",
 };
 
 pub(super) fn page(path: &[&str]) -> Result<Page, Refusal> {
     let name = path.join("/");
-    let (_, text) = PAGES.iter().find(|(known, _)| *known == name).ok_or_else(Refusal::not_found)?;
+    let page = PAGES.iter().find(|page| page.name == name).ok_or_else(Refusal::not_found)?;
     let content = html! {
-        article .manual { (PreEscaped(render(&name, text))) }
+        article .manual { (PreEscaped(render(page.path, page.text))) }
         p .more { "The whole manual is in " code { "/usr/share/doc/muster/docs" } " on each node." }
     };
     Ok(Page::still(Tab::HELP.title, Tab::HELP, content))
@@ -65,12 +91,13 @@ fn address(from: &str, link: &str) -> Option<String> {
         return Some(link.to_owned());
     }
     let (file, section) = link.split_once(".md")?;
-    let name = match (from.split_once('/'), file.strip_prefix("../")) {
-        (Some(_), Some(above)) => above.to_owned(),
-        (Some((directory, _)), None) => format!("{directory}/{file}"),
-        (None, _) => file.to_owned(),
+    let (folder, _) = from.split_once('/')?;
+    let path = match file.strip_prefix("../") {
+        Some(above) => above.to_owned(),
+        None => format!("{folder}/{file}"),
     };
-    PAGES.iter().any(|(known, _)| *known == name).then(|| format!("/console/help/{name}{section}"))
+    let page = PAGES.iter().find(|page| page.path == path)?;
+    Some(format!("/console/help/{}{section}", page.name))
 }
 
 #[cfg(test)]
@@ -79,8 +106,10 @@ mod tests {
 
     #[test]
     fn only_links_to_embedded_pages_remain() {
-        let html =
-            render("hooks/policy", "## A `b`, c\n[1](../jobs.md#x) [2](jobs.md) ![3](a.png)<img src=x>");
+        let html = render(
+            "hooks/policy",
+            "## A `b`, c\n[1](../cluster/jobs.md#x) [2](jobs.md) ![3](a.png)<img src=x>",
+        );
         let link = r#"<a href="/console/help/jobs#x">1</a>"#;
         assert_eq!(html, format!("<h2 id=\"a-b-c\">A <code>b</code>, c</h2>\n<p>{link} 2 </p>\n"));
     }
