@@ -5,11 +5,13 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Op, PendingAddresses, Precondition, Repair};
+use super::{Op, PendingAddresses, Precondition};
 use crate::{
     access::{Caller, ProjectRef},
+    calls::Call,
     devices::Mac,
     facts::NodeFacts,
+    locks::Locks,
     model::Cluster,
     names::NodeName,
     storage::VolumeId,
@@ -23,6 +25,17 @@ pub struct PendingNode {
     pub port: u16,
     /// Its daemon runs hooks only.
     pub hooks_only: bool,
+}
+
+/// The driver's information about a job at the time its repair is submitted.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Repair {
+    /// The locks that the job had.
+    pub locks: Locks,
+    /// What its undo should have done.
+    pub calls: Vec<Call>,
+    /// The job was blocked, and was given up for this repair: that is something done, also where nothing is to be undone.
+    pub gave_up: bool,
 }
 
 /// Values that the driver generates at submission and records with the job, so that the engine generates none.

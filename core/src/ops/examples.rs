@@ -530,6 +530,17 @@ pub fn instance_add(template: DiskTemplate, secondary: Option<&str>) -> Instance
     }
 }
 
+/// Returns the cluster after an operation's commit.
+pub(super) fn committed<O: super::Operation>(cluster: &Cluster, op: &O) -> Result<Cluster, super::Refusal> {
+    let given =
+        super::CheckInput { cluster, context: &context(), local: &cluster.master, undone: &[], hosts: None };
+    let (plan, mut slot) = (op.plan(given, &op.check(given)?), Some(cluster.clone()));
+    let effects = super::JobEffects::of(given.cluster, &plan);
+    super::plan_rules::Subject::of(op).check(given, &plan, &effects)?;
+    plan.edits.into_iter().for_each(|edit| edit.apply(&mut slot));
+    Ok(slot.expect("the cluster remains"))
+}
+
 /// Asserts that a check refuses, in words that hold `text`.
 #[cfg(test)]
 pub(crate) fn refused<O: super::Operation>(

@@ -77,6 +77,7 @@ mod plan_parts;
 mod plan_rules;
 mod precondition;
 mod prepare;
+mod project_move;
 mod project_rules;
 mod properties;
 mod protection;
@@ -100,7 +101,7 @@ pub use crate::{
     refusal::Refusal,
 };
 pub use condition::Condition;
-pub use context::{PendingNode, SubmitContext};
+pub use context::{PendingNode, Repair, SubmitContext};
 pub use effects::{DataKind, DataLocation, EffectKind, EffectSummary, InstanceChange, JobEffect, JobEffects};
 pub use full_names::KnownName;
 pub use hooks::points::{
@@ -550,16 +551,16 @@ pub use cluster::reconcile::Reconciliation;
 pub use cluster::roll::RollAction;
 pub use ganeti::trial::try_import;
 pub use hooks::directories::{hook_directories, used_directories};
+pub use hooks::job_facts::JobFacts;
 pub use hooks::unused_directory::UnusedDirectory;
 pub use instance::clone::CloneSource;
 pub use instance::hotplug::Hotplug;
 pub use instance::import::{ImportSource, Omitted};
 pub use instance::reboot::RebootKind;
 pub use instance::shutdown::TIMEOUT_S_MAX as SHUTDOWN_TIMEOUT_S_MAX;
-pub use job::repair::Repair;
 pub use network::pending::PendingAddresses;
 pub use node::evacuate::EvacuationScope;
 pub use node::fencing::{lost_host_steps, steps_for_guests};
 pub use os::disk_upload::DiskUpload;
-pub use prepare::{JobFacts, cluster_for};
+pub use prepare::cluster_for;
 pub use remote::settings::RemoteSettings;

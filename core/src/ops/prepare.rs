@@ -1,8 +1,8 @@
 //! Preparation of an operation: its check, its plan, and the nodes and environment of its hooks.
 
 use super::{
-    CheckInput, HookNodes, JobEffects, ObjectKind, Op, Operation, Plan, Prepared, Refusal, hooks::points,
-    plan_rules::Subject, snapshot,
+    CheckInput, HookNodes, JobEffects, JobFacts, MasterFailover, ObjectKind, Op, Operation, Plan, Prepared,
+    Refusal, hooks::points, plan_rules::Subject, snapshot,
 };
 use crate::{
     edit::Edit,
@@ -11,40 +11,6 @@ use crate::{
     model::{Cluster, Instance},
     names::NodeName,
 };
-
-/// The properties of a job that hook scripts see.
-#[derive(Debug, Clone, Copy)]
-pub struct JobFacts<'a> {
-    /// `GANETI_JOB_ID`.
-    pub id: u64,
-    /// `GANETI_JOB_USER`.
-    pub user: &'a str,
-    /// `GANETI_JOB_REASON`.
-    pub reason: &'a str,
-    /// `GANETI_DRY_RUN`.
-    pub dry_run: bool,
-    /// `GANETI_CALLER_*`.
-    pub caller: Option<&'a crate::access::Caller>,
-    /// `GANETI_PROJECT`.
-    pub project: Option<&'a str>,
-    /// `GANETI_REPAIR`.
-    pub is_repair: bool,
-}
-
-impl JobFacts<'_> {
-    /// Returns a job of `root`, for references and tests.
-    pub fn example(id: u64) -> Self {
-        JobFacts {
-            id,
-            user: "root",
-            reason: "",
-            dry_run: false,
-            caller: None,
-            project: None,
-            is_repair: false,
-        }
-    }
-}
 
 /// The configuration that an operation is checked against: that of the cluster, or the one that an init would make.
 ///
@@ -64,6 +30,15 @@ pub fn cluster_for<'a>(
         (None, None) => {
             Err(Refusal::wrong_state("this host has no cluster: run `gnt-cluster init`".to_owned()))
         }
+    }
+}
+
+impl MasterFailover {
+    /// Prepares the job that records an election: nothing was asked or done before.
+    pub(crate) fn prepare_elected(&self, given: CheckInput<'_>, job: &JobFacts<'_>) -> Prepared {
+        let (mut prepared, _) = prepare_checked(self, given, &given.cluster.master, job);
+        prepared.plan.steps.clear();
+        prepared
     }
 }
 
@@ -98,7 +73,7 @@ impl Op {
     }
 }
 
-pub(super) fn prepare_checked<O: Operation>(
+fn prepare_checked<O: Operation>(
     op: &O,
     given: CheckInput<'_>,
     checked: &O::Checked,

@@ -6,14 +6,12 @@ use std::collections::BTreeSet;
 
 use super::{
     CheckInput, DataKind, EffectKind, InstanceAdd, JobEffect, JobEffects, ObjectKind, Op, Plan, Refusal,
-    TagsDel, TagsSet, admin_settings,
+    TagsDel, TagsSet, admin_settings, project_move,
 };
 use crate::{
     access::{DEFAULT_PROJECT, Project, Resource, Usage},
-    edit::Edit,
-    model::{Cluster, Disk, Instance, Nic, backup::ExportChange},
+    model::{Cluster, Disk, Instance},
     names::{InstanceName, NodeName},
-    params::{NicMode, NicParams, resolve},
     tags::TagObject,
 };
 
@@ -108,7 +106,7 @@ pub(super) fn check(given: CheckInput<'_>, effects: &JobEffects) -> Result<(), R
                 .about("project", &project.name));
         }
         if given.context.is_confined {
-            check_nics(cluster, before, after)?;
+            project_move::check_nics(cluster, before, after)?;
             super::network::spoof_filter::check_confined(cluster, before, after)?;
             check_devices(cluster, before, after)?;
             if let Some(before) = before {
@@ -197,31 +195,6 @@ pub(super) fn quota_warnings(old: &Cluster, effects: &JobEffects) -> Vec<String>
     warnings
 }
 
-/// Returns the effective parameters of a NIC that reaches its host, or a link that no network describes.
-fn unconfined(cluster: &Cluster, instance: &Instance, nic: &Nic) -> Option<NicParams> {
-    let own = cluster.connected_layer(instance, nic).1;
-    let params: NicParams = resolve(&[&cluster.defaults.nic, &own]);
-    let is_confined = match params.mode {
-        NicMode::None => true,
-        NicMode::User => params.restrict,
-        NicMode::Bridged | NicMode::Routed => nic.network.is_some() && own.get("mode").is_some(),
-    };
-    (!is_confined).then_some(params)
-}
-
-/// Leaves the NICs alone that somebody with more rights has set up.
-fn check_nics(cluster: &Cluster, before: Option<&Instance>, after: &Instance) -> Result<(), Refusal> {
-    for (index, nic) in after.nics.iter().enumerate() {
-        let was = before.and_then(|it| unconfined(cluster, it, it.nics.iter().find(|old| old.id == nic.id)?));
-        if unconfined(cluster, after, nic).is_some_and(|now| Some(now) != was) {
-            return Err(Refusal::policy_violation(format!(
-                "NIC {index} must be connected to a network of the project, or be in user mode with restrict=true"
-            )));
-        }
-    }
-    Ok(())
-}
-
 /// No quota counts PCI devices, so a clone, an import or a rollback must not bring any.
 fn check_devices(cluster: &Cluster, before: Option<&Instance>, after: &Instance) -> Result<(), Refusal> {
     let wanted = after.params.hv.get("pci_devices").unwrap_or_default();
@@ -251,14 +224,4 @@ fn check_shrinking(
             "its guest would keep {amount} that the quota no longer counts: shut it down first"
         )))
     })
-}
-
-/// Takes an instance's backups along to its new project.
-pub(super) fn plan_move(mut plan: Plan, cluster: &Cluster, after: &Instance) -> Plan {
-    if let Err(why) = check_nics(cluster, None, after) {
-        plan.warnings.push(format!("the guest is not confined yet: {why}"));
-    }
-    let (owned, change) =
-        (cluster.exports.values().filter(|it| it.belongs_to(after)), ExportChange::Project(after.project));
-    owned.map(|it| Edit::ExportChange { export: it.uuid, change }).fold(plan, Plan::edit)
 }

@@ -3,7 +3,6 @@
 use super::{Op, Plan, Refusal, lookup, plan_rules::target_instance};
 use crate::{
     edit::Edit,
-    locks::{LockName, Locks},
     model::{Cluster, Instance, Unconfirmed},
 };
 
@@ -39,16 +38,4 @@ pub(super) fn check(plan: &mut Plan, cluster: &Cluster, instance: &Instance) -> 
         plan.edits.push(Edit::Confirm { parts: Unconfirmed::instance(instance.uuid) });
     }
     Ok(())
-}
-
-/// Refuses to repeat a failed undo on an unconfirmed instance: only its configuration says whether that is still wanted.
-pub(super) fn check_repair(cluster: &Cluster, locks: &Locks) -> Result<(), Refusal> {
-    let is_locked =
-        |it: &Instance| locks.iter().any(|(name, _)| name == LockName::Instance(&it.name).to_string());
-    let mut unconfirmed = cluster.instances.values().filter(|it| cluster.is_unconfirmed(it));
-    if unconfirmed.any(is_locked) {
-        Err(Refusal::wrong_state(Unconfirmed::REASON.to_owned()))
-    } else {
-        Ok(())
-    }
 }

@@ -7,12 +7,15 @@ use uuid::Uuid;
 use super::{CheckInput, Plan, Refusal, lookup, plan_parts};
 use crate::{
     calls::{Call, Image, NodeCall, VolumeCall},
-    devices::{DeviceChange, DeviceName, DiskSettings},
+    devices::{DeviceChange, DeviceName, DiskSettings, Slot},
     locks::{LockName, Locks},
     model::{Cluster, Disk, Instance},
     names::NodeName,
     storage::{PoolName, VolumeId, VolumeInfo, VolumeRef, VolumeRequest},
 };
+
+/// The name of each store of firmware or TPM state, for the commands that act on one replica or volume.
+pub(super) const STORE_NAMES: [(Slot, &str); 2] = [(Slot::Firmware, "efivars"), (Slot::Tpm, "tpmstate")];
 
 pub(super) fn settings_of(changes: &[DeviceChange<DiskSettings>]) -> impl Iterator<Item = &DiskSettings> {
     changes.iter().filter_map(|change| change.parts().2)
@@ -59,8 +62,7 @@ pub(super) fn allocate(
 pub(super) fn set_label(info: &mut VolumeInfo, name: Option<&str>) {
     // `-s`, `--swap-size`, UEFI and a TPM give these names to the disks of every instance.
     if name.is_some_and(|name| {
-        ["sda", "sdb"].contains(&name)
-            || super::instance::stores::NAMES.iter().any(|(_, store)| *store == name)
+        ["sda", "sdb"].contains(&name) || STORE_NAMES.iter().any(|(_, store)| *store == name)
     }) {
         // An adopted volume is not known by a made-up label.
         info.set_unique_label(name.filter(|_| !info.adopted));

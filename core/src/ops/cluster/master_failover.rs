@@ -10,8 +10,8 @@ use crate::{
     model::{Cluster, Node, NodeMode},
     names::NodeName,
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, JobFacts, KnownName, ObjectKind, Operation, Plan, Prepared,
-        Refusal, Row, Submitter, examples, hooks, lookup, prepare,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
+        Submitter, examples, hooks, lookup,
     },
 };
 
@@ -30,15 +30,6 @@ pub(crate) fn master_edits(cluster: &Cluster, new: &NodeName) -> Vec<Edit> {
         node: Node { offline: false, drained: false, out_of_service: None, ..node.clone() },
     });
     std::iter::once(Edit::MasterSet { node: new.clone() }).chain(unmarked).collect()
-}
-
-impl MasterFailover {
-    /// What the job has that records an election: nothing was asked or done before.
-    pub(crate) fn prepare_elected(&self, given: CheckInput<'_>, job: &JobFacts<'_>) -> Prepared {
-        let (mut prepared, _) = prepare::prepare_checked(self, given, &given.cluster.master, job);
-        prepared.plan.steps.clear();
-        prepared
-    }
 }
 
 impl Operation for MasterFailover {

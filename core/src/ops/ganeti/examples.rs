@@ -5,9 +5,8 @@ use crate::{
     hypervisor::HypervisorKind,
     model::Cluster,
     ops::{
-        CheckInput, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, Operation,
-        Refusal, SubmitContext,
-        examples::{self, instance_name, node_name},
+        GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, SubmitContext,
+        examples::{self, committed, instance_name, node_name},
     },
 };
 
@@ -19,32 +18,16 @@ pub(super) fn case<O>(cluster: Cluster, op: O) -> (Cluster, SubmitContext, O) {
     (cluster, examples::context(), op)
 }
 
-/// Returns the cluster after an operation's commit.
-pub(super) fn after<O: Operation>(cluster: &Cluster, op: &O) -> Result<Cluster, Refusal> {
-    let given = CheckInput {
-        cluster,
-        context: &examples::context(),
-        local: &cluster.master,
-        undone: &[],
-        hosts: None,
-    };
-    let (plan, mut slot) = (op.plan(given, &op.check(given)?), Some(cluster.clone()));
-    let effects = crate::ops::JobEffects::of(given.cluster, &plan);
-    crate::ops::plan_rules::Subject::of(op).check(given, &plan, &effects)?;
-    plan.edits.into_iter().for_each(|edit| edit.apply(&mut slot));
-    Ok(slot.expect("the cluster remains"))
-}
-
 pub(super) fn empty() -> Cluster {
     Cluster { hypervisor: HypervisorKind::Qemu, instances: Default::default(), ..examples::cluster() }
 }
 
 pub(super) fn moving() -> Cluster {
-    after(&empty(), &cluster_import()).expect("the sample can be imported")
+    committed(&empty(), &cluster_import()).expect("the sample can be imported")
 }
 
 pub(super) fn imported(name: &str) -> Cluster {
-    after(&moving(), &import(name)).expect("the sample can be imported")
+    committed(&moving(), &import(name)).expect("the sample can be imported")
 }
 
 pub(super) fn cluster_import() -> GanetiClusterImport {

@@ -7,6 +7,7 @@
 mod caller;
 pub(super) mod directories;
 mod instance;
+pub(super) mod job_facts;
 mod network;
 mod node;
 pub(super) mod points;

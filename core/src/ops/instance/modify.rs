@@ -454,7 +454,7 @@ impl Operation for InstanceModify {
             plan = install::plan_verify(plan, given.cluster, after, &SecretOsParams::default());
         }
         if before.project != after.project {
-            plan = crate::ops::project_rules::plan_move(plan, given.cluster, after);
+            plan = crate::ops::project_move::plan_move(plan, given.cluster, after);
         }
         let plan = hotplug.plan_unplug(plan, before);
         let plan = match conversion::is_requested(self) {

@@ -14,8 +14,6 @@ use crate::{
     storage::VolumeRequest,
 };
 
-/// The name of each store, for the commands that act on one replica or volume.
-pub(in crate::ops) const NAMES: [(Slot, &str); 2] = [(Slot::Firmware, "efivars"), (Slot::Tpm, "tpmstate")];
 /// The parameters that decide which stores a guest needs.
 pub(super) const PARAMETERS: [&str; 3] = ["firmware", "secure_boot", "tpm"];
 /// The smallest volume. OVMF's variables take 528 KiB of it.
@@ -24,7 +22,7 @@ const STORE_MIB: u64 = 1;
 impl Draft<'_> {
     /// Appends an empty store beside the first disk. The node initialises it at the guest's first start.
     pub(super) fn add_store(&mut self, slot: Slot, state: CopyState) -> Result<(), Refusal> {
-        let label = NAMES.iter().find(|(of, _)| *of == slot).map(|(_, name)| *name);
+        let label = volumes::STORE_NAMES.iter().find(|(of, _)| *of == slot).map(|(_, name)| *name);
         let (index, name) = (self.instance.disks.len(), label.and_then(DeviceName::parse));
         draft::name_free(&self.instance.disks, index, name.as_ref())?;
         let request =

@@ -9,10 +9,10 @@ use crate::{
         VolumeCall,
     },
     locks::{LockName, Locks},
-    model::Cluster,
+    model::{Cluster, Instance, Unconfirmed},
     names::NodeName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Repair, Row, Submitter, examples,
         plan_parts::guest_start,
     },
     spec::{GuestSpec, NicSpec},
@@ -25,15 +25,16 @@ pub struct JobRepair {
     pub job: u64,
 }
 
-/// The driver's information about a job at the time its repair is submitted.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Repair {
-    /// The locks that the job had.
-    pub locks: Locks,
-    /// What its undo should have done.
-    pub calls: Vec<Call>,
-    /// The job was blocked, and was given up for this repair: that is something done, also where nothing is to be undone.
-    pub gave_up: bool,
+/// Refuses to repeat a failed undo on an unconfirmed instance: only its configuration says whether that is still wanted.
+fn check_confirmed(cluster: &Cluster, locks: &Locks) -> Result<(), Refusal> {
+    let is_locked =
+        |it: &Instance| locks.iter().any(|(name, _)| name == LockName::Instance(&it.name).to_string());
+    let mut unconfirmed = cluster.instances.values().filter(|it| cluster.is_unconfirmed(it));
+    if unconfirmed.any(is_locked) {
+        Err(Refusal::wrong_state(Unconfirmed::REASON.to_owned()))
+    } else {
+        Ok(())
+    }
 }
 
 /// Whether the configuration of today still wants an undo of then.
@@ -203,7 +204,7 @@ impl Operation for JobRepair {
         let repair =
             given.context.repair.as_ref().filter(|repair| repair.gave_up || !repair.calls.is_empty());
         let repair = repair.ok_or_else(nothing)?;
-        crate::ops::unconfirmed::check_repair(given.cluster, &repair.locks)?;
+        check_confirmed(given.cluster, &repair.locks)?;
         let calls = repair.calls.iter().cloned();
         let (mut wanted, mut settled): (Vec<Call>, Vec<Call>) =
             calls.partition(|call| is_wanted(given.cluster, call));
