@@ -6,7 +6,7 @@ use crate::{
     edit::Edit,
     hooks::HookPhase,
     model::CleanupId,
-    ops::survivors,
+    ops::common::survivors,
     text::on_node,
     uuids::with_names,
 };

@@ -9,7 +9,7 @@ use crate::{
     edit::Edit,
     model::{CleanupId, CopyState, Instance},
     names::InstanceName,
-    ops::{Step, StepKind, survivors},
+    ops::{Step, StepKind, common::survivors},
     text::on_node,
     uuids::with_names,
 };

@@ -536,7 +536,7 @@ pub(super) fn committed<O: super::Operation>(cluster: &Cluster, op: &O) -> Resul
         super::CheckInput { cluster, context: &context(), local: &cluster.master, undone: &[], hosts: None };
     let (plan, mut slot) = (op.plan(given, &op.check(given)?), Some(cluster.clone()));
     let effects = super::JobEffects::of(given.cluster, &plan);
-    super::plan_rules::Subject::of(op).check(given, &plan, &effects)?;
+    super::rules::plan_rules::Subject::of(op).check(given, &plan, &effects)?;
     plan.edits.into_iter().for_each(|edit| edit.apply(&mut slot));
     Ok(slot.expect("the cluster remains"))
 }
@@ -553,7 +553,7 @@ pub(crate) fn refused<O: super::Operation>(
     let given = super::CheckInput { cluster, context, local, undone: &[], hosts: None };
     let checked = op.check(given).and_then(|checked| {
         let effects = super::JobEffects::of(cluster, &op.plan(given, &checked));
-        super::instance_policy::check(given, &effects, op.properties().waives_policy)
+        super::rules::instance_policy::check(given, &effects, op.properties().waives_policy)
     });
     match checked {
         Ok(_) => panic!("{} of {} was not refused with {text:?}", O::ROW.op_id, op.target()),
@@ -575,7 +575,7 @@ pub(crate) fn prepared<O: super::Operation>(
 
     let job = super::JobFacts { reason: "because", ..super::JobFacts::example(17) };
     let given = super::CheckInput { cluster, context, local, undone: &[], hosts: None };
-    let mut prepared = super::prepare::prepare(op, given, &job).expect("the example is good");
+    let mut prepared = super::rules::prepare::prepare(op, given, &job).expect("the example is good");
     prepared
         .plan
         .steps

@@ -1,9 +1,8 @@
 //! The table of operations. Each operation has one file, one row in `operations!` and one protobuf message.
 //!
-//! Operations are grouped by object, as `<noun>/<verb>.rs`. They share `lookup` (objects by name), `addresses` (address
-//! checks), `guest` (parameter and policy checks), `plan`, `plan_parts` and `volumes` (steps and edits) and `hooks` (hook nodes and
-//! variables). `placing` finds the nodes that an operation leaves open. `prepare` checks and plans an operation for the engine,
-//! and `needs` does so for admission. `effects` derives from a plan what it does, and `plan_rules` judges that.
+//! Operations are grouped by object, as `<noun>/<verb>.rs`. They are built from `common`, and `rules` is applied to all of
+//! them: imports run from `rules` to the operations to `common`. `needs` and `full_names` belong to this table, because
+//! their types have variants for single operations. `desired` turns descriptions into operations.
 //!
 //! # Adding an operation
 //!
@@ -43,56 +42,33 @@ use crate::{
 };
 
 mod access;
-mod addresses;
-mod admin_settings;
-mod authorize;
 mod backup;
 mod certificate;
 mod cluster;
-mod condition;
-mod confinement;
-mod context;
+pub(crate) mod common;
 pub mod desired;
 mod disk;
-mod effects;
 pub mod examples;
 mod full_names;
 mod ganeti;
 mod group;
-mod guest;
-mod hooks;
 mod instance;
-mod instance_policy;
 mod job;
-mod lookup;
 mod mirror;
 mod needs;
 mod network;
 mod node;
-mod object;
 mod os;
-mod placing;
-mod plan;
-mod plan_parts;
-mod plan_rules;
-mod precondition;
-mod prepare;
-mod project_move;
-mod project_rules;
-mod properties;
-mod protection;
 mod remote;
+mod rules;
 mod schedule;
 mod snapshot;
 mod storage;
-pub(crate) mod survivors;
 mod tags;
-mod unconfirmed;
 pub use schedule::settings::ScheduleSettings;
 
 #[cfg(test)]
 mod tests;
-mod volumes;
 
 pub use crate::{
     amounts::{DISK_MIB_MAX, MEMORY_MIB_MAX, VCPUS_MAX},
@@ -100,23 +76,25 @@ pub use crate::{
     hooks::GLOBAL_PREFIX,
     refusal::Refusal,
 };
-pub use condition::Condition;
-pub use context::{PendingNode, Repair, SubmitContext};
-pub use effects::{DataKind, DataLocation, EffectKind, EffectSummary, InstanceChange, JobEffect, JobEffects};
-pub use full_names::KnownName;
-pub use hooks::points::{
+pub use common::condition::Condition;
+pub use common::context::{PendingNode, Repair, SubmitContext};
+pub use common::effects::{
+    DataKind, DataLocation, EffectKind, EffectSummary, InstanceChange, JobEffect, JobEffects,
+};
+pub use common::hooks::points::{
     ADDRESS_GIVEN_UP, ADDRESS_TAKEN, ADDRESS_VARIABLES, AFTER_VARIABLES, AddressPoint, CONSOLE_PREFIX,
     CONSOLE_VARIABLES, EVENT_POINTS, EventPoint, PLACE_CANDIDATES, PLACE_VARIABLES, PlaceSubject,
     SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, console_env, direct_env, event_env, job_env,
     place_env, point_directories, roll_env, sync_env,
 };
-pub use hooks::{HookObject, HookRow, Hooks};
-pub use mirror::replica_check::{ReplicaCheck, ReplicaSource};
+pub use common::hooks::{HookObject, HookRow, Hooks};
+pub use common::placing::{OpenRoles, PlacementOptions, Survey, resolved};
+pub use common::plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
+pub use common::precondition::Precondition;
+pub use common::properties::{GlobalGuard, Properties, Rescue};
+pub use common::replica_check::{ReplicaCheck, ReplicaSource};
+pub use full_names::KnownName;
 pub use needs::{Findings, HostNeed, Inquiry, OsNodes, OsUse, Preview};
-pub use placing::{OpenRoles, PlacementOptions, Survey, resolved};
-pub use plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
-pub use precondition::Precondition;
-pub use properties::{GlobalGuard, Properties, Rescue};
 
 /// The kind of object on which an operation acts (`GANETI_OBJECT_TYPE`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -418,7 +396,7 @@ macro_rules! operations {
             /// # Errors
             /// When the operation can't be begun.
             pub fn prepare(&self, given: CheckInput<'_>, job: &JobFacts<'_>) -> Result<Prepared, Refusal> {
-                match self { $(Op::$name(op) => prepare::prepare(op, given, job),)+ }
+                match self { $(Op::$name(op) => rules::prepare::prepare(op, given, job),)+ }
             }
         }
 
@@ -532,13 +510,12 @@ operations! {
     remote::prune::RemotePrune,
     remote::save::RemoteSave,
     backup::upload::BackupUpload,
-    instance::drill::BackupDrill,
+    backup::drill::BackupDrill,
     instance::restore::InstanceRestore,
     backup::site::SiteRestore,
 }
 
 pub use access::project_settings::ProjectSettings;
-pub use authorize::Authorized;
 pub use backup::choice::BackupChoice;
 pub use backup::export::ExportContext;
 pub use backup::{listed::Listed, site::SiteSurvey};
@@ -549,18 +526,19 @@ pub(crate) use cluster::master_failover::master_edits;
 pub use cluster::modify::OnErrorChange;
 pub use cluster::reconcile::Reconciliation;
 pub use cluster::roll::RollAction;
+pub use common::hooks::directories::{hook_directories, used_directories};
+pub use common::hooks::job_facts::JobFacts;
+pub use common::hooks::unused_directory::UnusedDirectory;
+pub use common::pending_addresses::PendingAddresses;
 pub use ganeti::trial::try_import;
-pub use hooks::directories::{hook_directories, used_directories};
-pub use hooks::job_facts::JobFacts;
-pub use hooks::unused_directory::UnusedDirectory;
-pub use instance::clone::CloneSource;
-pub use instance::hotplug::Hotplug;
-pub use instance::import::{ImportSource, Omitted};
+pub use instance::add::clone::CloneSource;
+pub use instance::add::import::{ImportSource, Omitted};
+pub use instance::parts::hotplug::Hotplug;
 pub use instance::reboot::RebootKind;
 pub use instance::shutdown::TIMEOUT_S_MAX as SHUTDOWN_TIMEOUT_S_MAX;
-pub use network::pending::PendingAddresses;
 pub use node::evacuate::EvacuationScope;
 pub use node::fencing::{lost_host_steps, steps_for_guests};
 pub use os::disk_upload::DiskUpload;
-pub use prepare::cluster_for;
 pub use remote::settings::RemoteSettings;
+pub use rules::authorize::Authorized;
+pub use rules::prepare::cluster_for;

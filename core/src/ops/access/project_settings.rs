@@ -8,7 +8,7 @@ use crate::{
     access::{Allowed, Project, Record, Resource},
     model::Cluster,
     names::{GroupName, NetworkName, OsName},
-    ops::{Plan, Refusal, examples, lookup},
+    ops::{Plan, Refusal, common::lookup, examples},
     storage::PoolName,
 };
 
@@ -32,7 +32,7 @@ impl ProjectSettings {
         project.images = images.unwrap_or(project.images);
         if let Some(names) = networks {
             project.networks = names
-                .try_map(|name| crate::ops::network::allocation::network(cluster, name).map(|it| it.uuid))?;
+                .try_map(|name| crate::ops::common::allocation::network(cluster, name).map(|it| it.uuid))?;
         }
         if let Some(names) = pools {
             project.pools = names.try_map(|name| cluster.pools.named(name).map(|it| it.name.clone()))?;

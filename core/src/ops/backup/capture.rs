@@ -7,7 +7,7 @@ use uuid::Uuid;
 use crate::{
     calls::{BackupCall, BackupImage, Image},
     model::{Cluster, Disk, Instance, backup::sort_by_age},
-    ops::{Plan, plan_parts},
+    ops::{Plan, common::plan_parts},
 };
 
 /// Lists the newest generation of an instance on each node.

@@ -8,7 +8,7 @@ use crate::{
     locks::Locks,
     model::{Cluster, Export},
     names::{InstanceName, NodeName, RemoteName},
-    ops::{ImportSource, Inquiry, Refusal, lookup},
+    ops::{ImportSource, Inquiry, Refusal, common::lookup},
 };
 
 /// A choice among an instance's backups, by default of its newest one on any node.

@@ -18,9 +18,13 @@ use crate::{
     names::{InstanceName, NodeName, RemoteName, ScheduleName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, Inquiry, KnownName, ObjectKind, Operation, Plan, Properties,
-        Refusal, Row, Submitter, examples, guest, hooks, lookup,
-        mirror::mirroring::{self, StartOptions},
-        plan_parts, volumes,
+        Refusal, Row, Submitter,
+        common::{
+            guest, hooks, lookup,
+            mirroring::{self, StartOptions},
+            plan_parts, volumes,
+        },
+        examples,
     },
     params::ParamChange,
 };

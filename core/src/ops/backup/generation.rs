@@ -16,7 +16,10 @@ use crate::{
         backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Requester, Retention, expected_state},
     },
     names::GenerationName,
-    ops::{BackupUpload, CheckInput, Plan, Refusal, lookup, plan_parts},
+    ops::{
+        BackupUpload, CheckInput, Plan, Refusal,
+        common::{lookup, plan_parts},
+    },
     text,
 };
 

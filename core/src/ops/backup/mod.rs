@@ -3,6 +3,7 @@
 pub(super) mod capture;
 pub(super) mod choice;
 mod deletion;
+pub(super) mod drill;
 pub(super) mod export;
 mod generation;
 pub(super) mod hardware;

@@ -9,8 +9,8 @@ use crate::{
     model::{Cluster, Export},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples,
-        lookup,
+        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common::lookup,
+        examples,
     },
 };
 

@@ -19,7 +19,7 @@ use crate::{
     ops::{
         BackupChoice, CheckInput, FollowUp, Inquiry, InstanceRestore, InstanceStart, ObjectKind, Operation,
         PlacementOptions, Plan, Properties, Refusal, RemoteModify, RemoteSettings, Row, SubmitContext,
-        Submitter, examples, lookup,
+        Submitter, common::lookup, examples,
     },
 };
 

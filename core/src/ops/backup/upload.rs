@@ -20,7 +20,9 @@ use crate::{
     offsite::{Label, OffsiteChange},
     ops::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, examples, lookup, plan_parts,
+        Submitter,
+        common::{lookup, plan_parts},
+        examples,
     },
 };
 

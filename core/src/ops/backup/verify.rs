@@ -10,7 +10,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, examples, lookup,
+        Submitter, common::lookup, examples,
     },
 };
 

@@ -10,8 +10,8 @@ use crate::{
     model::{Client, Cluster},
     names::ClientName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, access, examples,
-        plan_parts,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, access,
+        common::plan_parts, examples,
     },
 };
 

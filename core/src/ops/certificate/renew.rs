@@ -9,7 +9,9 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::NodeName,
-    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
+    ops::{
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common::lookup, examples,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

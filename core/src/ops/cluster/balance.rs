@@ -10,7 +10,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, DisksReplace, FollowUp, InstanceMigrate, KnownName, ObjectKind, Op, Operation, Plan,
-        Refusal, Row, SubmitContext, Submitter, examples, plan_parts,
+        Refusal, Row, SubmitContext, Submitter, common::plan_parts, examples,
     },
 };
 

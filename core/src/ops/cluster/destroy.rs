@@ -10,7 +10,7 @@ use crate::{
     names::{ClusterName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter, backup::remove,
-        examples, hooks,
+        common::hooks, examples,
     },
 };
 

@@ -18,7 +18,9 @@ use crate::{
     node_access::{FilePath, NodeAccessChange},
     ops::{
         CheckInput, ClusterModify, FollowUp, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal,
-        Row, Submitter, addresses, examples, hooks,
+        Row, Submitter,
+        common::{addresses, hooks},
+        examples,
     },
     params::ParamChange,
 };

@@ -11,7 +11,9 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup,
+        Submitter,
+        common::{hooks, lookup},
+        examples,
     },
 };
 

@@ -16,7 +16,9 @@ use crate::{
     node_access::NodeAccessChange,
     ops::{
         Change, CheckInput, DirectoryChange, GlobalGuard, HookLimitsChange, HookRow, Hooks, ObjectKind,
-        Operation, Plan, Properties, Refusal, Row, Submitter, addresses, examples, hooks,
+        Operation, Plan, Properties, Refusal, Row, Submitter,
+        common::{addresses, hooks},
+        examples,
     },
     params::ParamChange,
 };

@@ -14,7 +14,9 @@ use crate::{
     offsite::OffsiteChange,
     ops::{
         CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, examples, lookup, mirror::mirroring, plan_parts, survivors,
+        Submitter,
+        common::{lookup, mirroring, plan_parts, survivors},
+        examples,
     },
     storage::VolumeUse,
 };

@@ -9,7 +9,8 @@ use crate::{
     model::Cluster,
     names::ClusterName,
     ops::{
-        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, hooks,
+        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common::hooks,
+        examples,
     },
 };
 

@@ -11,10 +11,10 @@ use crate::{
     model::{Cluster, NodeMode, Roll, RollStage},
     names::NodeName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples,
-        lookup,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        common::{lookup, plan_parts},
+        examples,
         node::{maintenance, roll::proceed},
-        plan_parts,
     },
 };
 

@@ -9,7 +9,7 @@ use crate::{
     model::Cluster,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Properties, Refusal, Row,
-        Submitter, examples, hooks,
+        Submitter, common::hooks, examples,
     },
 };
 

@@ -11,7 +11,7 @@ use crate::{
     ops::{
         CheckInput, DiskGrow, DisksReplace, Hotplug, InstanceApply, InstanceMigrate, InstanceModify,
         InstanceReboot, InstanceReinstall, InstanceRemove, InstanceRename, InstanceShutdown, InstanceStart,
-        PlacementOptions, RebootKind, Refusal, instance::modify::PENDING, protection,
+        PlacementOptions, RebootKind, Refusal, common::protection, instance::modify::PENDING,
     },
     params::ParamChange,
     refusal::Reason,

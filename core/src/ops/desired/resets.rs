@@ -5,7 +5,7 @@
 use crate::{
     change::{Change, IpChange},
     devices::{DiskSettings, NicSettings},
-    ops::{CheckInput, instance::nics::CONFINED_NIC},
+    ops::{CheckInput, instance::parts::nics::CONFINED_NIC},
     params::{Overrides, ParamChange, ParamSet, RESET},
 };
 

@@ -15,7 +15,10 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
-        Refusal, Row, Submitter, examples, hooks, instance::disks, lookup, mirror::mirroring, plan_parts,
+        Refusal, Row, Submitter,
+        common::{hooks, lookup, mirroring, plan_parts},
+        examples,
+        instance::parts::disks,
     },
     text,
 };

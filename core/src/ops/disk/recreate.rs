@@ -14,8 +14,9 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
-        Properties, Refusal, Row, Submitter, examples, hooks, lookup, mirror::mirroring, network::allocation,
-        plan_parts, volumes,
+        Properties, Refusal, Row, Submitter,
+        common::{allocation, hooks, lookup, mirroring, plan_parts, volumes},
+        examples,
     },
     storage::VolumeRef,
 };

@@ -13,10 +13,13 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, MirrorsSync, ObjectKind, OpenRoles, Operation,
-        PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, hooks, lookup,
-        mirror::mirroring::{self, Replica},
-        network::allocation,
-        plan_parts, volumes,
+        PlacementOptions, Plan, Properties, Refusal, Row, Submitter,
+        common::{
+            allocation, hooks, lookup,
+            mirroring::{self, Replica},
+            plan_parts, volumes,
+        },
+        examples,
     },
     storage::VolumeRef,
 };

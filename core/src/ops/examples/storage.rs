@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{in_sync, node_name, with_instance};
 use crate::{
     model::Cluster,
-    ops::volumes,
+    ops::common::volumes,
     storage::{Pool, PoolKind, PoolName, PoolParams, VolumeRequest},
 };
 

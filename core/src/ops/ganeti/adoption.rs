@@ -11,7 +11,10 @@ use crate::{
     disk_template::DiskTemplate,
     ganeti::{AdminState, SourceDisk, SourceGuest, SourceInstance, SourceNic, SourceVolume},
     model::{Cluster, CopyState, Disk, Instance, InstanceParams, Layers, Leftover, Nic, Origin},
-    ops::{CheckInput, Refusal, addresses, network::allocation, plan_parts, volumes},
+    ops::{
+        CheckInput, Refusal,
+        common::{addresses, allocation, plan_parts, volumes},
+    },
     params::{NicParams, Overrides, ParamSet, ParamValue, Params, resolve},
     spec::{GuestSpec, Layout, NicSpec, Placement},
     storage::{VolumeId, VolumeInfo, VolumeRef},

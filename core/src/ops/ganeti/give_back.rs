@@ -14,7 +14,9 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        SubmitContext, Submitter, hooks, instance::remove::left_running, lookup, plan_parts, volumes,
+        SubmitContext, Submitter,
+        common::{hooks, lookup, plan_parts, volumes},
+        instance::remove::left_running,
     },
 };
 

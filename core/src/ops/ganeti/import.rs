@@ -17,8 +17,8 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, Inquiry, InstanceStart, IpChange, ObjectKind, Operation, Plan,
-        Properties, Refusal, Row, SubmitContext, Submitter, guest, hooks, lookup, mirror::mirroring,
-        network::allocation, plan_parts,
+        Properties, Refusal, Row, SubmitContext, Submitter,
+        common::{allocation, guest, hooks, lookup, mirroring, plan_parts},
     },
     spec::GuestSpec,
 };

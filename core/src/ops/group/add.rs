@@ -11,7 +11,8 @@ use crate::{
     names::GroupName,
     ops::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, lookup, plan_parts,
+        common::{hooks, lookup, plan_parts},
+        examples,
     },
     tags::Tags,
 };

@@ -8,7 +8,9 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::{GroupName, NodeName},
-    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup},
+    ops::{
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common::lookup, examples,
+    },
 };
 
 /// The operation that assigns nodes to a group.

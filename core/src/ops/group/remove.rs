@@ -10,7 +10,8 @@ use crate::{
     names::GroupName,
     ops::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, lookup,
+        common::{hooks, lookup},
+        examples,
     },
 };
 

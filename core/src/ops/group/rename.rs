@@ -11,7 +11,9 @@ use crate::{
     names::GroupName,
     ops::{
         CheckInput, HookNodes, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup,
+        Submitter,
+        common::{hooks, lookup},
+        examples,
     },
 };
 

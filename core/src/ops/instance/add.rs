@@ -1,12 +1,13 @@
 //! OP_INSTANCE_ADD: creates an instance with empty disks, from uploads, from an export, or as a clone.
 
+pub(crate) mod clone;
+mod ganeti_export;
+pub(crate) mod import;
+
 use serde::{Deserialize, Serialize};
 
-use super::{
-    clone::{CloneSource, Original},
-    draft::Draft,
-    import, install, nics,
-};
+use self::clone::{CloneSource, Original};
+use super::parts::{draft::Draft, install, nics};
 use crate::{
     cloud_init::CloudInitChange,
     devices::{DiskSettings, NicSettings},
@@ -19,11 +20,14 @@ use crate::{
     notes::Notes,
     ops::{
         CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind, OpenRoles, Operation,
-        OsNodes, OsUse, PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks,
-        lookup,
-        mirror::mirroring::{self, StartOptions},
+        OsNodes, OsUse, PlacementOptions, Plan, Properties, Refusal, Row, Submitter,
+        common::{
+            guest, hooks, lookup,
+            mirroring::{self, StartOptions},
+            plan_parts, volumes,
+        },
+        examples,
         os::disk_upload::{self, DiskUpload},
-        plan_parts, volumes,
     },
     params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
     storage::{PoolName, VolumeId, VolumeRequest},
@@ -99,7 +103,7 @@ pub struct InstanceAdd {
 /// The result of the check: the new instance (not yet started) and the source of an import or a clone.
 #[derive(Debug)]
 pub struct Checked {
-    pub(super) instance: Instance,
+    pub(crate) instance: Instance,
     export: Option<Export>,
     original: Option<Original>,
     warnings: Vec<String>,

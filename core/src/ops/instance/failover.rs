@@ -1,9 +1,10 @@
 //! OP_INSTANCE_FAILOVER: stops an instance and restarts it from its replicas on the secondary node, which swaps roles
 //! with the primary. An instance on shared storage can fail over to any node.
 
+mod recovery;
+
 use serde::{Deserialize, Serialize};
 
-use super::recovery;
 use crate::{
     calls::Call,
     devices::Device,
@@ -14,10 +15,14 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, Condition, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
-        Plan, Properties, Refusal, Rescue, Row, Submitter, examples, guest, hooks, lookup,
-        mirror::mirroring::{self, Replica, StartOptions},
+        Plan, Properties, Refusal, Rescue, Row, Submitter,
+        common::{
+            guest, hooks, lookup,
+            mirroring::{self, Replica, StartOptions},
+            plan_parts, volumes,
+        },
+        examples,
         node::fencing::{self, OldPrimary},
-        plan_parts, volumes,
     },
 };
 

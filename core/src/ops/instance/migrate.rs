@@ -1,6 +1,8 @@
 //! OP_INSTANCE_MIGRATE: live-migrates a running instance to its secondary node, which swaps roles with the primary. An
 //! instance on shared storage can migrate to any node, and so can one whose local disks are copied along.
 
+mod live;
+
 use serde::{Deserialize, Serialize};
 
 use super::failover::{self, InstanceFailover};
@@ -13,12 +15,10 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
-        Properties, Refusal, Row, Submitter, examples, hooks,
-        instance::{
-            live,
-            r#move::{self, InstanceMove},
-        },
-        plan_parts,
+        Properties, Refusal, Row, Submitter,
+        common::{hooks, plan_parts},
+        examples,
+        instance::r#move::{self, InstanceMove},
     },
     storage::PoolName,
 };

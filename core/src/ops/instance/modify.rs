@@ -1,11 +1,14 @@
 //! OP_INSTANCE_MODIFY: changes an instance's parameters, disks, NICs, OS, disk template or offline state. A running guest
 //! gets disks, NICs and resources at once, and most other changes at its next start.
 
+mod adjustments;
+mod conversion;
+
 use serde::{Deserialize, Serialize};
 
-use super::{
-    adjustments::Adjustments,
-    conversion, disk_limits, disks,
+use self::adjustments::Adjustments;
+use super::parts::{
+    disk_limits, disks,
     draft::Draft,
     hotplug::{self, Hotplug},
     install, nics, stores,
@@ -22,8 +25,9 @@ use crate::{
     notes::Notes,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, OsNodes, OsUse,
-        PlacementOptions, Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks, lookup,
-        mirror::mirroring, plan_parts, volumes,
+        PlacementOptions, Plan, Properties, Refusal, Row, Submitter,
+        common::{guest, hooks, lookup, mirroring, plan_parts, volumes},
+        examples,
     },
     params::{BeParams, HvParams, OsParams, ParamChange, PrivateOsParams, SecretOsParams},
     spec::GuestSpec,
@@ -454,7 +458,7 @@ impl Operation for InstanceModify {
             plan = install::plan_verify(plan, given.cluster, after, &SecretOsParams::default());
         }
         if before.project != after.project {
-            plan = crate::ops::project_move::plan_move(plan, given.cluster, after);
+            plan = crate::ops::common::project_move::plan_move(plan, given.cluster, after);
         }
         let plan = hotplug.plan_unplug(plan, before);
         let plan = match conversion::is_requested(self) {

@@ -12,10 +12,13 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
-        Plan, Properties, Refusal, Row, Submitter, examples, guest, hooks, lookup,
-        mirror::mirroring::{self, StartOptions},
-        network::allocation,
-        plan_parts, volumes,
+        Plan, Properties, Refusal, Row, Submitter,
+        common::{
+            allocation, guest, hooks, lookup,
+            mirroring::{self, StartOptions},
+            plan_parts, volumes,
+        },
+        examples,
     },
     storage::PoolName,
 };

@@ -12,9 +12,12 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, guest, hooks,
-        mirror::mirroring::{self, StartOptions},
-        plan_parts,
+        common::{
+            guest, hooks,
+            mirroring::{self, StartOptions},
+            plan_parts,
+        },
+        examples,
     },
 };
 

@@ -7,7 +7,7 @@ use crate::{
     model::{Cluster, Instance},
     ops::{
         CheckInput, FollowUp, InstanceReinstall, InstanceShutdown, InstanceStart, KnownName, ObjectKind,
-        Operation, OsNodes, OsUse, Plan, Refusal, Row, SubmitContext, Submitter, examples, lookup,
+        Operation, OsNodes, OsUse, Plan, Refusal, Row, SubmitContext, Submitter, common::lookup, examples,
     },
 };
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::install;
+use super::parts::install;
 use crate::{
     cloud_init::CloudInitChange,
     edit::Edit,
@@ -11,7 +11,9 @@ use crate::{
     names::{InstanceName, OsName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, OsNodes, OsUse, Plan, Properties,
-        Refusal, Row, Submitter, examples, guest, hooks, mirror::mirroring, plan_parts,
+        Refusal, Row, Submitter,
+        common::{guest, hooks, mirroring, plan_parts},
+        examples,
     },
     params::{OsParams, ParamChange, PrivateOsParams, SecretOsParams},
 };

@@ -11,7 +11,9 @@ use crate::{
     offsite::OffsiteChange,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup, plan_parts, snapshot, volumes,
+        Submitter,
+        common::{hooks, lookup, plan_parts, volumes},
+        examples, snapshot,
     },
 };
 

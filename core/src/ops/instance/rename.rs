@@ -11,7 +11,8 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, mirror::mirroring, plan_parts,
+        common::{hooks, mirroring, plan_parts},
+        examples,
     },
     spec::GuestSpec,
 };

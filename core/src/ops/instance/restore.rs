@@ -2,11 +2,14 @@
 //!
 //! It fills new volumes, and the commit exchanges them for the old ones. Until then the instance is unchanged.
 
+mod disks;
+
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{draft::Draft, import, restore_disks::is_restored};
+use self::disks::is_restored;
+use super::{add::import, parts::draft::Draft};
 use crate::{
     calls::{Call, NodeCall},
     catalogue::Purpose,
@@ -19,8 +22,10 @@ use crate::{
     ops::{
         BackupChoice, CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind, OpenRoles,
         Operation, PlacementOptions, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
-        backup::hardware, disk::recreate::check_nodes, examples, guest, hooks, lookup, mirror::mirroring,
-        plan_parts, volumes,
+        backup::hardware,
+        common::{guest, hooks, lookup, mirroring, plan_parts, volumes},
+        disk::recreate::check_nodes,
+        examples,
     },
 };
 

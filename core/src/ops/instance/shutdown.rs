@@ -10,10 +10,9 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, lookup,
-        mirror::mirroring,
+        common::{hooks, lookup, mirroring, plan_parts},
+        examples,
         node::fencing::{self, OldPrimary},
-        plan_parts,
     },
 };
 

@@ -10,9 +10,13 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Rescue, Row,
-        Submitter, examples, guest, hooks,
-        mirror::mirroring::{self, StartOptions},
-        plan_parts, volumes,
+        Submitter,
+        common::{
+            guest, hooks,
+            mirroring::{self, StartOptions},
+            plan_parts, volumes,
+        },
+        examples,
     },
     params::{
         Applies, BeParams, HvParams, OnFailure, Overrides, ParamChange, ParamError, ParamSet, RESET, Support,

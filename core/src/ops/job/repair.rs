@@ -12,8 +12,8 @@ use crate::{
     model::{Cluster, Instance, Unconfirmed},
     names::NodeName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Repair, Row, Submitter, examples,
-        plan_parts::guest_start,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Repair, Row, Submitter,
+        common::plan_parts::guest_start, examples,
     },
     spec::{GuestSpec, NicSpec},
     storage::VolumeRef,
@@ -256,7 +256,7 @@ mod tests {
     use super::*;
     use crate::{
         model::Instance,
-        ops::{plan_parts, volumes},
+        ops::common::{plan_parts, volumes},
     };
 
     fn repaired(cluster: &Cluster, calls: Vec<Call>) -> (Vec<Call>, Vec<Call>) {

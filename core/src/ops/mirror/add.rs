@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::mirroring;
 use crate::{
     devices::{Device, DeviceRef},
     disk_template::DiskTemplate,
@@ -14,7 +13,9 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
-        Refusal, Row, Submitter, examples, hooks, lookup, network::allocation, plan_parts,
+        Refusal, Row, Submitter,
+        common::{allocation, hooks, lookup, mirroring, plan_parts},
+        examples,
     },
 };
 

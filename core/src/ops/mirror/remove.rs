@@ -5,7 +5,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::mirroring;
 use crate::{
     devices::{Device, DeviceRef},
     edit::Edit,
@@ -15,7 +14,8 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, lookup,
+        common::{hooks, lookup, mirroring},
+        examples,
     },
 };
 

@@ -3,7 +3,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::mirroring;
 use crate::{
     edit::Edit,
     locks::{LockName, Locks},
@@ -11,7 +10,8 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, GlobalGuard, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter,
-        examples, lookup, plan_parts,
+        common::{lookup, mirroring, plan_parts},
+        examples,
     },
 };
 

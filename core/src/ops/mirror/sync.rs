@@ -3,15 +3,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::mirroring;
 use crate::{
     calls::Sync,
     locks::{LockName, Locks},
     model::{Cluster, CopyState, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup,
-        plan_parts,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        common::{lookup, mirroring, plan_parts},
+        examples,
     },
 };
 

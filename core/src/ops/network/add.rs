@@ -4,7 +4,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 
-use super::allocation;
 use crate::{
     edit::Edit,
     locks::{LockName, Locks},
@@ -13,7 +12,8 @@ use crate::{
     networks::{MacPrefix, Network, Subnet, Subnet6},
     ops::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks, plan_parts,
+        common::{allocation, hooks, plan_parts},
+        examples,
     },
     tags::Tags,
 };

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::allocation;
 use crate::{
     edit::Edit,
     groups::Group,
@@ -13,7 +12,9 @@ use crate::{
     networks::{Connection, LinkMode, Network},
     ops::{
         CheckInput, HookNodes, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, examples, hooks, lookup,
+        Submitter,
+        common::{allocation, hooks, lookup},
+        examples,
     },
     params::{NicParams, Overrides, ParamError, ParamValue, resolve},
 };

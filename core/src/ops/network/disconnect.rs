@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{allocation, connect};
+use super::connect;
 use crate::{
     edit::Edit,
     groups::Group,
@@ -11,8 +11,9 @@ use crate::{
     names::{GroupName, NetworkName, NodeName},
     networks::{Connection, Network},
     ops::{
-        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, hooks,
-        lookup,
+        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        common::{allocation, hooks, lookup},
+        examples,
     },
 };
 

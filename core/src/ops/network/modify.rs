@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     add::{check_addresses, check_gateways},
-    allocation, spoof_filter,
+    spoof_filter,
 };
 use crate::{
     change::Change,
@@ -17,7 +17,8 @@ use crate::{
     networks::{MacPrefix, Network, Subnet6},
     ops::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
-        examples, hooks,
+        common::{allocation, hooks},
+        examples,
     },
 };
 

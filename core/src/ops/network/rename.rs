@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::allocation;
 use crate::{
     edit::Edit,
     hooks::Env,
@@ -11,7 +10,9 @@ use crate::{
     names::NetworkName,
     networks::Network,
     ops::{
-        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, hooks,
+        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        common::{allocation, hooks},
+        examples,
     },
 };
 

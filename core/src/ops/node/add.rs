@@ -13,7 +13,9 @@ use crate::{
     names::{GroupName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Properties, Refusal, Row,
-        Submitter, addresses, examples, lookup, plan_parts, snapshot,
+        Submitter,
+        common::{addresses, lookup, plan_parts},
+        examples, snapshot,
     },
 };
 

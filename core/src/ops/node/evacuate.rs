@@ -10,7 +10,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Refusal, Row, Submitter,
-        examples, lookup,
+        common::lookup, examples,
     },
 };
 

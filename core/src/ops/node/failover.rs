@@ -8,7 +8,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, FollowUp, InstanceFailover, KnownName, ObjectKind, Operation, PlacementOptions, Plan,
-        Refusal, Row, SubmitContext, Submitter, examples, lookup,
+        Refusal, Row, SubmitContext, Submitter, common::lookup, examples,
     },
 };
 

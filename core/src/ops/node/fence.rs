@@ -11,7 +11,9 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, Condition, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Rescue, Row,
-        SubmitContext, Submitter, examples, lookup, plan_parts,
+        SubmitContext, Submitter,
+        common::{lookup, plan_parts},
+        examples,
     },
 };
 

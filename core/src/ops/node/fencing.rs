@@ -7,7 +7,10 @@ use crate::{
     calls::{Call, MasterCall, VolumeCall},
     model::{Cluster, Instance},
     names::NodeName,
-    ops::{Plan, Refusal, lookup, volumes},
+    ops::{
+        Plan, Refusal,
+        common::{lookup, volumes},
+    },
     recovery,
 };
 

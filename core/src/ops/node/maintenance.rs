@@ -11,7 +11,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, KnownName, MasterFailover, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext,
-        Submitter, examples, lookup,
+        Submitter, common::lookup, examples,
     },
 };
 

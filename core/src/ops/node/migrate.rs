@@ -10,7 +10,9 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookObject, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan,
-        Refusal, Row, Submitter, examples, hooks, lookup,
+        Refusal, Row, Submitter,
+        common::{hooks, lookup},
+        examples,
     },
 };
 

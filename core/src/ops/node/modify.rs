@@ -12,8 +12,12 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal,
-        Row, Submitter, addresses, examples, hooks, lookup,
-        plan_parts::{candidate_add, candidate_remove},
+        Row, Submitter,
+        common::{
+            addresses, hooks, lookup,
+            plan_parts::{candidate_add, candidate_remove},
+        },
+        examples,
     },
     recovery::is_covered,
     text::counted,

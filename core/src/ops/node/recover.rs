@@ -12,7 +12,9 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, Condition, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal,
-        Row, SubmitContext, Submitter, examples, hooks, plan_parts,
+        Row, SubmitContext, Submitter,
+        common::{hooks, plan_parts},
+        examples,
     },
     text::counted,
 };

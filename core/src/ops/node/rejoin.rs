@@ -9,8 +9,8 @@ use crate::{
     model::{Cluster, NodeMode},
     names::NodeName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples,
-        lookup,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        common::lookup, examples,
     },
 };
 

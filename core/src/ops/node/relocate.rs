@@ -9,7 +9,8 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, DisksReplace, FollowUp, InstanceFailover, InstanceMigrate, InstanceMove, Op, Operation,
-        PlacementOptions, Plan, Refusal, lookup, network::allocation, placing, plan_parts,
+        PlacementOptions, Plan, Refusal,
+        common::{allocation, lookup, placing, plan_parts},
     },
     placement::{Candidates, Guest, Model, Nodes, Request, Severity},
 };

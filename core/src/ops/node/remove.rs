@@ -14,7 +14,10 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter, backup::remove, examples, hooks, lookup, plan_parts, snapshot,
+        Submitter,
+        backup::remove,
+        common::{hooks, lookup, plan_parts},
+        examples, snapshot,
     },
 };
 

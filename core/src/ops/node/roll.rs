@@ -16,8 +16,9 @@ use crate::{
     model::{Cluster, Node, NodeMode, Roll, RollStage},
     names::NodeName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples,
-        lookup, plan_parts,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        common::{lookup, plan_parts},
+        examples,
     },
 };
 

@@ -10,8 +10,9 @@ use crate::{
     model::Cluster,
     names::{NodeName, OsName},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples,
-        lookup, plan_parts,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter,
+        common::{lookup, plan_parts},
+        examples,
     },
     os_image::{IMAGES_MAX, ImageContent, ImageFormat, OsImage, Sha256Hex},
 };

@@ -10,7 +10,7 @@ use crate::{
     hooks::{Env, HooksVersion},
     model::{Cluster, Instance},
     names::{NodeName, OsName},
-    ops::{CheckInput, DataKind, DataLocation, InstanceAdd, Plan, Refusal, SubmitContext, lookup},
+    ops::{CheckInput, DataKind, DataLocation, InstanceAdd, Plan, Refusal, SubmitContext, common::lookup},
     os_image::{ImageContent, OsImage},
     spec::GuestSpec,
 };

@@ -11,7 +11,7 @@ use crate::{
     names::OsName,
     ops::{
         CheckInput, ObjectKind, Operation, OsNodes, OsUse, Plan, Refusal, Row, Submitter, cluster::defaults,
-        examples, lookup,
+        common::lookup, examples,
     },
     params::{HvParams, OsParams, ParamChange, PrivateOsParams, RESET, SecretOsParams},
 };

@@ -8,7 +8,10 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::OsName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples, lookup},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, common::lookup,
+        examples,
+    },
     os_image::OsImage,
 };
 

@@ -4,7 +4,7 @@ use uuid::Uuid;
 
 use crate::{
     model::Cluster,
-    ops::{Op, SubmitContext, plan_parts},
+    ops::{Op, SubmitContext, common::plan_parts},
 };
 
 impl Op {

@@ -15,7 +15,7 @@ use crate::{
     offsite::{OffsiteChange, Remote, RemoteState},
     ops::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, examples, plan_parts,
+        Submitter, common::plan_parts, examples,
     },
 };
 

@@ -12,7 +12,7 @@ use crate::{
     offsite::{OffsiteChange, Remote, TakeOver},
     ops::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, examples, plan_parts,
+        Submitter, common::plan_parts, examples,
     },
 };
 

@@ -12,7 +12,7 @@ use crate::{
     offsite::{Label, OffsiteChange, Remote},
     ops::{
         CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
-        examples, plan_parts,
+        common::plan_parts, examples,
     },
 };
 

@@ -12,7 +12,10 @@ use crate::{
     },
     names::NodeName,
     offsite::{Location, Remote},
-    ops::{Refusal, lookup, plan_parts},
+    ops::{
+        Refusal,
+        common::{lookup, plan_parts},
+    },
     text,
 };
 

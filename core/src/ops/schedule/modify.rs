@@ -12,7 +12,7 @@ use crate::{
     names::ScheduleName,
     ops::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, examples, lookup,
+        Submitter, common::lookup, examples,
     },
 };
 

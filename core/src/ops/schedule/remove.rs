@@ -8,7 +8,8 @@ use crate::{
     model::Cluster,
     names::ScheduleName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples, lookup,
+        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, common::lookup,
+        examples,
     },
 };
 

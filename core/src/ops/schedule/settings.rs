@@ -12,7 +12,7 @@ use crate::{
         backup::{BackupSchedule, BackupSchedules, DAY_MS, Drills, GENERATIONS_MAX, TimeOfDay, TimeZone},
     },
     names::{InstanceName, NodeName, RemoteName, ScheduleName},
-    ops::{Change, CheckInput, KnownName, Plan, Properties, Refusal, instance::drill, lookup},
+    ops::{Change, CheckInput, KnownName, Plan, Properties, Refusal, backup::drill, common::lookup},
     storage::PoolName,
     tags::Tag,
     text,

@@ -9,7 +9,10 @@ use crate::{
     hooks::Env,
     model::{Cluster, Disk, Instance, Snapshot},
     names::{InstanceName, NodeName, SnapshotName},
-    ops::{CheckInput, Hooks, Plan, Refusal, hooks, plan_parts, volumes},
+    ops::{
+        CheckInput, Hooks, Plan, Refusal,
+        common::{hooks, plan_parts, volumes},
+    },
 };
 
 /// Joins the names of snapshots; `None` if there are none.

@@ -14,7 +14,10 @@ use crate::{
     names::{InstanceName, SnapshotName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row,
-        SubmitContext, Submitter, backup::export::exported_nics, examples, hooks, plan_parts,
+        SubmitContext, Submitter,
+        backup::export::exported_nics,
+        common::{hooks, plan_parts},
+        examples,
     },
 };
 

@@ -12,7 +12,9 @@ use crate::{
     names::{InstanceName, SnapshotName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext,
-        Submitter, examples, hooks, lookup,
+        Submitter,
+        common::{hooks, lookup},
+        examples,
     },
 };
 

@@ -18,8 +18,10 @@ use crate::{
     names::{InstanceName, SnapshotName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
-        Refusal, Row, SubmitContext, Submitter, admin_settings, examples, guest, hooks,
-        instance::disk_limits, lookup, mirror::mirroring, plan_parts, volumes,
+        Refusal, Row, SubmitContext, Submitter,
+        common::{admin_settings, guest, hooks, lookup, mirroring, plan_parts, volumes},
+        examples,
+        instance::parts::disk_limits,
     },
 };
 

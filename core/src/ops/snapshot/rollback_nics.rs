@@ -5,10 +5,8 @@ use crate::{
     locks::{LockName, Locks},
     model::{Cluster, ExportedNic, Instance, Nic, Snapshot},
     ops::{
-        CheckInput, IpChange, Refusal,
-        backup::export::exported_nics,
-        instance::import::current,
-        network::{allocation, spoof_filter},
+        CheckInput, IpChange, Refusal, backup::export::exported_nics, common::allocation,
+        instance::add::import::current, network::spoof_filter,
     },
 };
 

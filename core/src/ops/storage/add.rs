@@ -12,7 +12,7 @@ use crate::{
     names::GroupName,
     ops::{
         CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
-        examples, lookup,
+        common::lookup, examples,
     },
     storage::{Pool, PoolKind, PoolName, PoolParams, Pools},
 };

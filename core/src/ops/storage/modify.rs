@@ -11,7 +11,8 @@ use crate::{
     model::Cluster,
     names::GroupName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples, lookup,
+        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, common::lookup,
+        examples,
     },
     storage::{Pool, PoolName, PoolParams, Pools},
 };

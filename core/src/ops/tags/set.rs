@@ -7,8 +7,9 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples, lookup,
-        network::allocation,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        common::{allocation, lookup},
+        examples,
     },
     tags::{TagObject, Tagged, Tags},
 };

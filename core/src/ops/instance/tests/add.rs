@@ -92,7 +92,7 @@ fn a_generated_mac_address_that_is_taken_is_replaced_by_the_next_free_one() {
     let second = after(&op, &cluster).nics[0].mac;
     assert_eq!((&second.0[..3], second.0[5]), (&[0xaa, 0, 0][..], first.0[5].wrapping_add(1)));
     let last = Mac([0xaa, 0, 0, 0xff, 0xff, 0xff]);
-    let wrapped = crate::ops::network::allocation::free_mac(None, last, |mac| mac == last);
+    let wrapped = crate::ops::common::allocation::free_mac(None, last, |mac| mac == last);
     assert_eq!(wrapped, Ok(Mac([0xaa, 0, 0, 0, 0, 0])));
 }
 

@@ -1,0 +1,230 @@
+//! OP_BACKUP_DRILL: boots a backup in a temporary instance, and records that it works.
+//!
+//! One commit adds and removes that instance. It therefore counts for the capacity of its node like any that is being
+//! created, but is never listed, and the undo of a failed drill leaves nothing.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::{
+    calls::{BackupCall, Call, MasterCall, OffsiteCall},
+    catalogue::Purpose,
+    disk_template::DiskTemplate,
+    edit::Edit,
+    hooks::{DRILL_PREFIX, Env, HookPhase},
+    locks::{LockName, Locks},
+    model::{Cluster, Export, Instance},
+    names::{InstanceName, NodeName, RemoteName},
+    offsite::{OffsiteChange, Proof},
+    ops::{
+        BackupChoice, CheckInput, Condition, ImportSource, Inquiry, InstanceAdd, KnownName, ObjectKind,
+        Omitted, Operation, PlacementOptions, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
+        common::{
+            lookup,
+            mirroring::{self, StartOptions},
+            plan_parts, volumes,
+        },
+        examples,
+    },
+    params::{ParamChange, RESET},
+    storage::PoolName,
+    text,
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupDrill {
+    pub instance: InstanceName,
+    pub backup: BackupChoice,
+    /// The node that runs the guest; by default the one that reads the backup.
+    pub node: Option<NodeName>,
+    pub pool: Option<PoolName>,
+    /// The time that the guest agent has to answer.
+    pub timeout_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
+    pub placement: PlacementOptions,
+}
+
+#[derive(Debug)]
+pub struct Checked {
+    source: ImportSource,
+    export: Export,
+    guest: Instance,
+    proof: Proof,
+    timeout_ms: u64,
+}
+
+const TIMEOUT_MS_DEFAULT: u64 = 600_000;
+const TIMEOUT_MS_MAX: u64 = 6 * 3_600_000;
+/// The guest gets nothing of the host that the original may be using, no VNC port, and no CD-ROM to boot instead.
+const HYPERVISOR: [(&str, &str); 10] = [
+    ("pci_devices", ""),
+    ("cpu_mask", "all"),
+    ("hugepages", ""),
+    ("mem_path", ""),
+    ("vnc_bind_address", ""),
+    ("vnc_password_file", ""),
+    ("cdrom_image_path", ""),
+    ("cdrom2_image_path", ""),
+    ("boot_order", "disk"),
+    ("use_guest_agent", "true"),
+];
+const BACKEND: [(&str, &str); 3] =
+    [("on_failure", "none"), ("auto_balance", "false"), ("preferred_nodes", "")];
+
+pub(in crate::ops) fn timeout_ms(requested: Option<u64>) -> Result<u64, Refusal> {
+    match requested.unwrap_or(TIMEOUT_MS_DEFAULT) {
+        ms @ 1000..=TIMEOUT_MS_MAX => Ok(ms),
+        ms => Err(Refusal::invalid(format!(
+            "the timeout of a drill must be from 1 s to 6 h, not {}",
+            text::duration(ms)
+        ))),
+    }
+}
+
+pub(in crate::ops) fn template_of(cluster: &Cluster, pool: &PoolName) -> Result<DiskTemplate, Refusal> {
+    Ok(cluster.pools.named(pool)?.kind.template)
+}
+
+impl BackupDrill {
+    /// Returns the drill of an instance's newest generation.
+    pub fn new(instance: InstanceName) -> Self {
+        let (backup, placement) = Default::default();
+        BackupDrill { instance, backup, node: None, pool: None, timeout_ms: None, placement }
+    }
+
+    /// Describes the temporary instance as an import.
+    fn creation(
+        &self,
+        given: CheckInput<'_>,
+        source: &ImportSource,
+        original: &Instance,
+    ) -> Result<InstanceAdd, Refusal> {
+        // The data may go only where the original may go now, whatever held when the backup was made.
+        let required = ("required_nodes", original.params.be.get("required_nodes").unwrap_or(RESET));
+        let name = format!("drill-{:08x}", given.context.seed.as_fields().0);
+        let template =
+            self.pool.as_ref().map_or(Ok(DiskTemplate::File), |it| template_of(given.cluster, it))?;
+        Ok(InstanceAdd {
+            primary: Some(self.node.as_ref().unwrap_or(&source.node).clone()),
+            pool: self.pool.clone(),
+            disks: Vec::new(),
+            no_nics: true,
+            os: None,
+            hv: ParamChange::from_pairs(HYPERVISOR)?,
+            be: ParamChange::from_pairs(BACKEND.into_iter().chain([required]))?,
+            source: Some(ImportSource {
+                omitted: Omitted { tags: true, ..source.omitted },
+                ..source.clone()
+            }),
+            ..InstanceAdd::new(InstanceName::parse(&name).expect("it is a valid name"), template, 0)
+        })
+    }
+}
+
+impl Operation for BackupDrill {
+    const ROW: Row = Row {
+        op_id: "OP_BACKUP_DRILL",
+        title: "restore drill of",
+        action: "prove a backup of",
+        object: ObjectKind::Instance,
+        submitter: Submitter::Operator,
+        command: "gnt-backup drill",
+        hooks1: None,
+        hooks2: None,
+    };
+    type Checked = Checked;
+
+    fn target(&self) -> String {
+        self.instance.to_string()
+    }
+
+    fn redact(&mut self) {
+        self.backup.source = None;
+    }
+
+    fn placement(&self) -> Option<&PlacementOptions> {
+        Some(&self.placement)
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { is_copy: true, extends_backups: true, ..Properties::default() }
+    }
+
+    fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
+        self.backup.inquiry(cluster, &self.instance, Purpose::Read)
+    }
+
+    fn known_names(&mut self) -> Vec<KnownName<'_>> {
+        let backup = KnownName::Backup(&mut self.instance, &mut self.backup, Purpose::Read);
+        self.node.iter_mut().map(KnownName::Node).chain([backup]).collect()
+    }
+
+    fn locks(&self) -> Locks {
+        self.backup.lock(self.node.iter().map(LockName::Node).fold(Locks::within_cluster(), Locks::shared))
+    }
+
+    fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
+        let original = lookup::instance(given.cluster, &self.instance)?;
+        let (source, export) = self.backup.check(given.cluster, &self.instance, Purpose::Read)?;
+        let generation = export.number().filter(|_| export.belongs_to(original)).ok_or_else(|| {
+            Refusal::invalid(format!("{} is not one of its own generations", export.describe()))
+        })?;
+        let guest = Instance {
+            // It boots as the same machine, and counts for no project's quota.
+            cloud_init: export.cloud_init.clone(),
+            project: Uuid::max(),
+            ..self.creation(given, &source, original)?.check(given)?.instance
+        };
+        let proof = Proof { at_ms: given.context.now_ms, generation, remote: source.remote.clone() };
+        Ok(Checked { source, export, guest, proof, timeout_ms: timeout_ms(self.timeout_ms)? })
+    }
+
+    fn plan(
+        &self,
+        given: CheckInput<'_>,
+        Checked { source, export, guest, proof, timeout_ms }: &Checked,
+    ) -> Plan {
+        let (cluster, node, original) =
+            (given.cluster, &guest.primary, &given.cluster.instances[&self.instance]);
+        let env = Env::new()
+            .set("HOOKS_PATH", DRILL_PREFIX)
+            .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Pre))
+            .set("INSTANCE_NAME", original.name.as_str())
+            .set("INSTANCE_TAGS", original.tags.to_texts().join(" "))
+            .set("DRILL_GENERATION", proof.generation.to_string())
+            .set("DRILL_REMOTE", proof.remote.as_ref().map_or("", RemoteName::as_str));
+        // As the first step, it also fails on a node of an older release before anything is restored.
+        let drop_logs = plan_parts::backup(node, BackupCall::DropLogs { instance: guest.uuid });
+        let mut plan = Plan::new().step(drop_logs.clone(), drop_logs.clone());
+        plan.condition = Some(Condition::NameIsFree(guest.name.clone()));
+        plan = guest.disks.iter().fold(plan, |plan, disk| volumes::plan_disk(plan, guest, disk));
+        plan = source.plan_images(plan, cluster, export, guest);
+        plan = mirroring::plan_start(
+            plan,
+            cluster,
+            None,
+            guest,
+            StartOptions { force: false, undone: true, once: None },
+        )
+        .harmless(plan_parts::backup(
+            node,
+            BackupCall::AwaitAgent { instance: guest.uuid, timeout_ms: *timeout_ms },
+        ))
+        .harmless(Call::Master(MasterCall::Offsite(OffsiteCall::RunDrillScripts { node: node.clone(), env })))
+        .harmless(plan_parts::guest_stop(guest, 0))
+        .edit(Edit::InstancePut { instance: Box::new(mirroring::started(cluster, None, guest)) })
+        .edit(Edit::InstanceRemove { instance: guest.name.clone() })
+        .edit(Edit::Offsite { change: OffsiteChange::Proven(original.uuid, proof.clone()) });
+        guest
+            .volumes()
+            .map(|(node, volume)| volumes::remove(node, volume))
+            .fold(plan, Plan::cleanup)
+            .cleanup(drop_logs)
+    }
+
+    fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
+        let (cluster, mut op) = (examples::with_backups(), BackupDrill::new(examples::instance_name("web1")));
+        op.backup.resolve(&cluster, &op.instance, Purpose::Read);
+        vec![(cluster, examples::context(), op)]
+    }
+}

@@ -1,0 +1,140 @@
+//! The rule that a plan checks what it keeps before it destroys anything.
+//!
+//! The configuration may list a volume that is gone, as after a reinstallation of its host. So the checks are derived from
+//! every plan: if it deletes or overwrites a copy of a disk, or switches to another, it first has a node confirm the copy
+//! that the data will come from. A deletion that outlives its job repeats the check before each try.
+
+use uuid::Uuid;
+
+use super::lookup;
+use crate::{
+    calls::{Call, Cleanup, Image, MasterCall, MirrorCall, NodeCall, Sync, VolumeCall},
+    devices::Device,
+    model::{Cluster, Disk, Instance},
+    names::NodeName,
+    ops::{Plan, Refusal, Step, StepKind},
+    storage::{ExpectedDisk, VolumeRef, VolumeUse},
+};
+
+/// Returns the call by which a node confirms that a volume holds a disk.
+pub(crate) fn confirm(
+    instance: &Instance,
+    disk: &Disk,
+    (node, volume): (&NodeName, &VolumeRef),
+    relabel: Option<VolumeUse>,
+) -> Call {
+    let (size_mib, generation) = (disk.size_mib, instance.generation);
+    let expected = ExpectedDisk { instance: instance.uuid, disk: disk.id, size_mib, generation, relabel };
+    Call::Node(node.clone(), NodeCall::DiskPresent { disk: volume.clone(), expected: Some(expected) })
+}
+
+/// Adds the confirmations to a plan that works on an existing instance.
+///
+/// # Errors
+/// If the copy to keep is on an offline node.
+pub(crate) fn add_checks(plan: &mut Plan, cluster: &Cluster, before: &Instance) -> Result<(), Refusal> {
+    let claim = plan.claim().filter(|it| it.uuid == before.uuid).cloned();
+    let after = claim.as_ref().unwrap_or(before);
+    let mut checks = Vec::new();
+    for (index, old) in before.disks.iter().enumerate() {
+        let Some(new) = after.disks.iter().find(|it| it.id == old.id) else { continue };
+        if let Some((node, volume)) = survivor(plan, before, old, new) {
+            lookup::node_online(cluster, node).map_err(|why| {
+                why.reworded(format!(
+                    "the copy of disk {} that would remain cannot be checked, because {why}; bring that node back, or \
+                     fail the instance over first",
+                    old.label(index)
+                ))
+            })?;
+            checks.push(Step { call: confirm(after, old, (node, volume), None), kind: StepKind::Harmless });
+        }
+        label_new_volumes(plan, after, old, new);
+    }
+    plan.steps.splice(0..0, checks);
+    Ok(())
+}
+
+/// Returns the disk of which a plan's cleanup deletes a copy.
+pub(crate) fn disk_losing_copy(cluster: &Cluster, plan: &Plan, cleanup: &Call) -> Option<Uuid> {
+    let before = cluster.instances.get(&plan.claim()?.name)?;
+    let loses_copy = |disk: &&Disk| disk.volumes(&before.primary).any(|(_, it)| cleanup.deletes(it.name));
+    before.disks.iter().find(loses_copy).map(|disk| disk.id)
+}
+
+/// Returns the confirmation that must precede the retry of a cleanup. A disk that was removed since needs none.
+///
+/// # Errors
+/// If the copy to keep is on an offline node.
+pub(crate) fn recheck(cluster: &Cluster, cleanup: &Cleanup) -> Result<Option<Call>, Refusal> {
+    let owner = |id| {
+        cluster.instances.values().find_map(|it| Some((it, it.disks.iter().find(|disk| disk.id == id)?)))
+    };
+    let Some((instance, disk)) = cleanup.copy_of.and_then(owner) else { return Ok(None) };
+    lookup::node_online(cluster, &instance.primary)?;
+    Ok(Some(confirm(instance, disk, (&instance.primary, &disk.volume), None)))
+}
+
+/// Returns the existing copy of a disk on which a plan stakes the data, if it gives up another.
+fn survivor<'a>(
+    plan: &Plan,
+    before: &'a Instance,
+    old: &'a Disk,
+    new: &Disk,
+) -> Option<(&'a NodeName, &'a VolumeRef)> {
+    let calls = || plan.steps.iter().map(|step| &step.call).chain(plan.cleanups.iter().map(|(call, _)| call));
+    let copies = || old.volumes(&before.primary);
+    let is_destroyed = |volume: &VolumeRef| calls().any(|call| destroys(call, volume));
+    if new.volume.name == old.volume.name {
+        // A removal of the instance keeps nothing.
+        let is_needed = !is_destroyed(&old.volume) && old.mirrors.iter().any(|it| is_destroyed(&it.volume));
+        return is_needed.then_some((&before.primary, &old.volume));
+    }
+    // A live move ends the mirrors before it reads the disk.
+    let is_live_move =
+        |call: &Call| matches!(call, Call::Node(_, NodeCall::Volume(VolumeCall::MoveStart(_))));
+    if !old.mirrors.is_empty() && calls().any(is_live_move) {
+        return Some((&before.primary, &old.volume));
+    }
+    // Any other new volume is filled by the guest, from a snapshot, or not at all.
+    copies()
+        .find(|(_, volume)| **volume == new.volume || calls().any(|call| is_copy(call, volume, &new.volume)))
+}
+
+/// Whether a call deletes or overwrites a volume.
+fn destroys(call: &Call, volume: &VolumeRef) -> bool {
+    if let Call::Node(_, NodeCall::Mirror(MirrorCall::Start { mirrors, sync: Sync::Full, .. })) = call {
+        return mirrors.iter().any(|link| link.copy == volume.name);
+    }
+    matches!(
+        call,
+        Call::Node(_, NodeCall::DiskRemove { disk }) | Call::Master(MasterCall::CopyImage { to: Image::Disk { disk }, .. })
+            if disk.name == volume.name
+    )
+}
+
+fn is_copy(call: &Call, from: &VolumeRef, to: &VolumeRef) -> bool {
+    matches!(call, Call::Master(MasterCall::CopyImage { from: Image::Disk { disk }, .. }) if disk == from)
+        && destroys(call, to)
+}
+
+/// Has the nodes record whose disk the new volumes hold, so that they are found if this commit is lost.
+fn label_new_volumes(plan: &mut Plan, after: &Instance, old: &Disk, new: &Disk) {
+    let step =
+        |copy, last_use| Step { call: confirm(after, new, copy, Some(last_use)), kind: StepKind::Harmless };
+    for replica in new.mirrors.iter().filter(|it| !old.has_volume(it.volume.name)) {
+        if let Some(created) = plan.steps.iter().position(|it| it.call.file() == Some(replica.volume.name)) {
+            plan.steps.insert(
+                created + 1,
+                step((&replica.node, &replica.volume), VolumeUse::Replica { generation: 0 }),
+            );
+        }
+    }
+    // Only once it is filled. The node labels a guest's disks itself, without a further call during its pause.
+    if !old.has_volume(new.volume.name) && !after.up {
+        let end = (0..plan.steps.len()).find(|index| plan.is_past_final(*index)).unwrap_or(plan.steps.len());
+        plan.steps.insert(
+            end,
+            step((&after.primary, &new.volume), VolumeUse::Primary { generation: after.generation }),
+        );
+    }
+}

@@ -1,0 +1,181 @@
+//! Authorization of a submitted operation: finds what it needs, and lets [`crate::access::decide`] judge.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    access::{Caller, CallerKind, Denial, Need, Principal, Project, ProjectRef},
+    certificates::ClientRole::{self, Admin, Operator},
+    model::Cluster,
+    ops::{InstanceAdd, InstanceApply, Op, Submitter, UserModify, backup, common::lookup},
+};
+
+/// The result of a successful authorization.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Authorized {
+    /// With the role that allows the operation.
+    pub caller: Caller,
+    /// The project in which it has that role, unless it has it on the whole cluster.
+    pub confined_to: Option<ProjectRef>,
+}
+
+impl Op {
+    /// Checks that a caller may submit it, and completes its names from what that caller sees.
+    pub fn authorize(&mut self, cluster: Option<&Cluster>, who: &Principal) -> Result<Authorized, Denial> {
+        let authorized = |role: Option<ClientRole>, confined_to| Authorized {
+            caller: Caller { role, ..who.caller.clone() },
+            confined_to,
+        };
+        let submitter = self.submitter();
+        let needed = match submitter {
+            Submitter::Team(_) | Submitter::Operator => Operator,
+            Submitter::Owner | Submitter::Admin | Submitter::Local => Admin,
+        };
+        if submitter == Submitter::Local
+            && !(who.caller.kind == CallerKind::Local && who.rights.allow(None, Admin))
+        {
+            let title = self.title();
+            return Err(Denial::Forbidden(format!(
+                "{title} must be requested on the host itself, by root or the daemon's user"
+            )));
+        }
+        match (who.require(Need::Cluster(needed), &self.title()), submitter, cluster) {
+            (Ok(role), ..) => {
+                cluster.into_iter().for_each(|cluster| self.write_out_names(cluster));
+                Ok(authorized(Some(role), None))
+            }
+            (Err(denial), Submitter::Team(_), Some(cluster)) if !who.rights.projects.is_empty() => {
+                let project = self.authorize_team(cluster, who)?.ok_or(denial)?;
+                Ok(authorized(Some(Operator), Some(project)))
+            }
+            (Err(_), Submitter::Owner, Some(cluster)) if self.is_self_service(who) => {
+                if let Op::TokenAdd(token) = self {
+                    token.role = token.role.into_iter().chain(who.ceiling).min();
+                    let project =
+                        token.project.as_ref().map(|name| cluster.visible_project(&who.rights, name));
+                    project.transpose().map_err(Denial::Unknown)?;
+                }
+                Ok(authorized(who.rights.highest(), None))
+            }
+            (Err(denial), ..) => Err(denial),
+        }
+    }
+
+    /// Whether a logged-in user changes their own tokens or password. A token could otherwise outlive or outgrow itself.
+    fn is_self_service(&self, who: &Principal) -> bool {
+        let user = if let Op::TokenAdd(op) = self {
+            &op.user
+        } else if let Op::TokenRemove(op) = self {
+            &op.user
+        } else if let Op::UserModify(UserModify {
+            name,
+            password_hash: _,
+            add_groups,
+            remove_groups,
+            disabled: None,
+        }) = self
+            && add_groups.is_empty()
+            && remove_groups.is_empty()
+        {
+            name
+        } else {
+            return false;
+        };
+        let is_user =
+            who.has_session && who.caller.kind == CallerKind::Password && who.caller.name == user.as_str();
+        is_user && who.ceiling.is_none_or(|role| role >= Operator)
+    }
+
+    /// Returns the project in which the caller may do it, or `None` if it does not concern exactly one.
+    fn authorize_team(&mut self, cluster: &Cluster, who: &Principal) -> Result<Option<ProjectRef>, Denial> {
+        self.check_confined_fields()?;
+        let reduced = (who.rights.is_confined() && !self.names_only_own(cluster, who)).then(|| {
+            let projects = BTreeSet::from_iter(who.rights.projects.keys().copied());
+            let exports = self.reads_backups().then(|| cluster.exports_in(&projects));
+            Cluster { exports: exports.unwrap_or_default(), ..cluster.reduced_to(&projects) }
+        });
+        let visible = reduced.as_ref().unwrap_or(cluster);
+        self.write_out_names(visible);
+        if let Op::InstanceApply(op) = self {
+            let project = op.choose_project(cluster, who)?;
+            who.require(Need::Project(project.uuid, Operator), &self.title())?;
+            return Ok(Some(project.to_ref()));
+        }
+        for name in self.used_instances() {
+            lookup::instance(visible, &name).map_err(Denial::Unknown)?;
+        }
+        if let Some((node, name)) = self.selected_backups() {
+            backup::remove::select(visible, name.as_str(), node, None).map_err(Denial::Unknown)?;
+        }
+        if let Op::InstanceAdd(add) = self {
+            add.choose_project(visible, who)?;
+        } else if let Op::InstanceMultiAlloc(batch) = self {
+            batch.instances.iter_mut().try_for_each(|add| add.choose_project(visible, who))?;
+        }
+        let Some(project) = self.project(visible) else { return Ok(None) };
+        who.require(Need::Project(project.uuid, Operator), &self.title())?;
+        self.check_confined_values(visible, project)?;
+        Ok(Some(project.to_ref()))
+    }
+
+    /// Whether it has no name to look up, so that a reduced copy of the configuration would change nothing.
+    fn names_only_own(&self, cluster: &Cluster, who: &Principal) -> bool {
+        let is_own =
+            |name| cluster.instances.get(name).is_some_and(|it| who.rights.role_in(it.project).is_some());
+        let names = self.used_instances();
+        !self.reads_backups() && names.iter().all(is_own)
+    }
+}
+
+impl InstanceApply {
+    /// Returns the project to which a team's job is confined. Its steps are authorized when they are known.
+    fn choose_project<'a>(&self, cluster: &'a Cluster, who: &Principal) -> Result<&'a Project, Denial> {
+        let instance =
+            cluster.instances.get(self.present_name()).filter(|it| who.rights.role_in(it.project).is_some());
+        let any = || cluster.projects().find(|it| self.absent && who.rights.allow(Some(it.uuid), Operator));
+        match (instance.and_then(|it| cluster.project(it.project)), &self.description.project) {
+            (Some(project), _) => Ok(project),
+            (None, Some(name)) => cluster.visible_project(&who.rights, name).map_err(Denial::Unknown),
+            (None, None) => any().map_or_else(|| only_project(cluster, who), Ok),
+        }
+    }
+}
+
+impl InstanceAdd {
+    fn choose_project(&mut self, visible: &Cluster, who: &Principal) -> Result<(), Denial> {
+        if let Some(source) = &self.source {
+            if let Some(path) = source.path() {
+                who.require(Need::Cluster(Operator), &format!("an import from the path {path}"))?;
+            }
+            if source.remote.is_some() {
+                who.require(Need::Cluster(Operator), "an import from a remote")?;
+            }
+            source.check(visible, self.requested_project(visible)).map_err(Denial::Unknown)?;
+        }
+        let of_source = self.project_of_source(visible);
+        let project = match (&self.project, of_source) {
+            (Some(name), _) => visible.visible_project(&who.rights, name).map_err(Denial::Unknown)?,
+            (None, Some(project)) => project,
+            (None, None) => only_project(visible, who)?,
+        };
+        if (self.source.is_some() || self.clone_of.is_some()) && of_source != Some(project) {
+            who.require(Need::Cluster(Operator), "a copy from one project to another")?;
+        }
+        self.project = Some(project.name.clone());
+        // The remote API always asks for it, and it would overcommit nodes that other teams use.
+        self.placement.best_effort = false;
+        Ok(())
+    }
+}
+
+fn only_project<'a>(cluster: &'a Cluster, who: &Principal) -> Result<&'a Project, Denial> {
+    who.require(Need::Somewhere(Operator), "creating an instance")?;
+    let projects = Vec::from_iter(cluster.projects().filter(|it| who.rights.allow(Some(it.uuid), Operator)));
+    if let [only] = projects[..] {
+        return Ok(only);
+    }
+    let names = Vec::from_iter(projects.iter().map(|it| it.name.as_str())).join(", ");
+    Err(Denial::Forbidden(format!(
+        "{} has several projects: choose one of {names} with --project",
+        who.caller.subject()
+    )))
+}
