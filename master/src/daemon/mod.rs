@@ -18,4 +18,4 @@ pub mod serve;
 pub(crate) mod start_error;
 pub(crate) mod upgrade;
 
-pub use crate::leader::hookset::HookSource;
+pub use crate::leader::hosts::hookset::HookSource;

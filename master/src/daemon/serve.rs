@@ -27,7 +27,7 @@ use super::{
 use crate::{
     candidate::{Candidate, PARTING_LIMIT, node_membership, standby},
     driver::failpoint::Failpoints,
-    leader::{hookset::HookSource, master::Master, state::LeaderState},
+    leader::{hosts::hookset::HookSource, master::Master, state::LeaderState},
     nodes::stale_master::{StaleStore, is_refused},
     services,
     store::{MasterStore, Store, keys},

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use uuid::Uuid;
 
-use super::{events::Events, first_address, state::LeaderState};
+use super::{events::event_hooks::Events, hosts::first_address, state::LeaderState};
 use crate::{
     driver::job_log::JobLog,
     nodes::{Leadership, epoch::EPOCH_FIRST},

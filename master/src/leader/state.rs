@@ -20,9 +20,14 @@ use muster_host::{error_chain, lock, wall_clock_ms};
 use muster_proto::transport::Identity;
 
 use super::{
-    backups::Pauses, cluster_handle::ClusterHandle, enrol::Enrolment, hookset::HookSets,
-    host_facts::HostFactsStore, images::Fetches, master_address::AddressManager, notifications::Notifier,
-    problems::Problems, recovery::Recovery, watcher::Watcher,
+    backups::Pauses,
+    cluster_handle::ClusterHandle,
+    events::{notifications::Notifier, problems::Problems},
+    guests::{recovery::Recovery, watcher::Watcher},
+    hosts::{
+        enrol::Enrolment, hookset::HookSets, host_facts::HostFactsStore, images::Fetches,
+        master_address::AddressManager,
+    },
 };
 use crate::{
     candidate::{Candidate, CertifyError, tcp_port::TcpPort},
@@ -43,7 +48,7 @@ pub(crate) struct LeaderState {
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) recovery: Arc<Recovery>,
     pub(crate) backup_pauses: Pauses,
-    pub(crate) lost_volumes: super::lost_volumes::LostVolumes,
+    pub(crate) lost_volumes: super::guests::lost_volumes::LostVolumes,
     pub(crate) store: PathBuf,
     pub(crate) problems: Arc<Problems>,
     pub(crate) notifier: Arc<Notifier>,

@@ -28,7 +28,7 @@ use tonic::{Request, Response, Status};
 use crate::{
     leader::{
         cluster_handle::ClusterHandle,
-        store_copy::{self, internal},
+        offsite::store_copy::{self, internal},
     },
     pki::cluster_keys::KeyManager,
     store::{self, Contents, keys},

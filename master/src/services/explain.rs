@@ -32,7 +32,7 @@ use super::{
     access::{Call, authenticate::suppose, denied},
     query::node_hooks,
 };
-use crate::leader::{admission::repair, cluster_handle::ClusterHandle, master::Master};
+use crate::leader::{cluster_handle::ClusterHandle, jobs::admission::repair, master::Master};
 
 /// Stands for what only the job knows, when it is done.
 const AFTER_PLACEHOLDER: &str = "<known after the operation>";

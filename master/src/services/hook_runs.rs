@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use super::{access::Call, command::PLACES, history, hook_cases, query::nodes_named, rehearse};
 use crate::{
-    leader::{cluster_handle::ClusterHandle, loss_rehearsal::rehearse_loss, state::LeaderState},
+    leader::{cluster_handle::ClusterHandle, health::loss_rehearsal::rehearse_loss, state::LeaderState},
     nodes::{CallError, NodeClient, RunHooks},
 };
 

@@ -13,7 +13,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::{access::Call, permits::in_turn, query::nodes_named};
-use crate::leader::hookset::{Changes, HookSets, SyncFailure, SyncRequest, diff, sync};
+use crate::leader::hosts::hookset::{Changes, HookSets, SyncFailure, SyncRequest, diff, sync};
 
 /// The caller hears of a sync at least this often.
 const GOING_INTERVAL: Duration = Duration::from_secs(5);

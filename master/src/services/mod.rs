@@ -70,7 +70,7 @@ use muster_proto::v1::{
 };
 use tonic::service::Routes;
 
-use crate::leader::{enrol, master::Master};
+use crate::leader::{hosts::enrol, master::Master};
 
 /// What a master serves; the same on the local socket and on the port, where the caller's role makes the difference.
 pub(crate) fn routes(master: &Arc<Master>) -> Routes {

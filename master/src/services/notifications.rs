@@ -7,7 +7,7 @@ use tonic::{Request, Response, Status};
 
 use super::access::{Call, change_hooks};
 use crate::leader::{
-    notifications::{self, Target, Verb},
+    events::notifications::{self, Target, Verb},
     state::LeaderState,
 };
 

@@ -12,11 +12,10 @@ use tonic::{Request, Response, Status};
 
 use super::access::Call;
 use crate::leader::{
-    admission,
     backup_tasks::{self, Decided, Scope},
-    offsite,
+    jobs::admission,
+    offsite::{self, store_copy::internal},
     state::LeaderState,
-    store_copy::internal,
 };
 
 pub(super) struct Offsite(pub(super) Arc<LeaderState>);

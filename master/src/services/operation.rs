@@ -20,7 +20,7 @@ use uuid::Uuid;
 use super::access::{Call, denied};
 use crate::{
     driver::{self, SubmitRefusal, view::View},
-    leader::{admission, master::Master, state::LeaderState},
+    leader::{jobs::admission, master::Master, state::LeaderState},
     store::encode,
 };
 

@@ -13,7 +13,7 @@ use muster_proto::{transport::refusal_status, v1};
 use tonic::Status;
 
 use crate::leader::{
-    pools::{self, Detail},
+    health::pools::{self, Detail},
     state::LeaderState,
 };
 

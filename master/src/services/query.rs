@@ -26,16 +26,17 @@ use crate::{
     candidate::CopyState,
     leader::{
         cluster_handle::ClusterHandle,
-        guest_reports::{self as reports, bounded_restart},
+        guests::{
+            guest_reports::{self as reports, bounded_restart},
+            mirrors::{ObservedMirrors, degraded, mirror_of},
+            recovery::Readiness,
+            running_guests::RunningGuests,
+        },
         master::Master,
-        mirrors::{ObservedMirrors, degraded, mirror_of},
-        recovery::Readiness,
         roll,
-        running_guests::RunningGuests,
         state::LeaderState,
     },
-    nodes::load,
-    nodes::{NodeClient, inactive_scripts::unused_directories},
+    nodes::{NodeClient, inactive_scripts::unused_directories, load},
 };
 
 fn copy_state(copy: &CopyState) -> v1::CopyState {

@@ -23,9 +23,11 @@ use super::{
     query::{disk_space::main_pool, node_without_reports},
 };
 use crate::leader::{
-    guest_reports::{self as reports, bounded_restart},
-    mirrors::degraded,
-    running_guests::RunningGuests,
+    guests::{
+        guest_reports::{self as reports, bounded_restart},
+        mirrors::degraded,
+        running_guests::RunningGuests,
+    },
     state::LeaderState,
 };
 

@@ -16,10 +16,12 @@ use tonic::{Request, Response, Status};
 
 use crate::leader::{
     cluster_handle::ClusterHandle,
-    comparison::{Scope, Survey},
+    guests::{
+        comparison::{Scope, Survey},
+        recovery::Recovery,
+        watcher::Watcher,
+    },
     reconcile::millis,
-    recovery::Recovery,
-    watcher::Watcher,
 };
 
 /// A longer pause is a mistake: `on_failure=none` turns restarts off.

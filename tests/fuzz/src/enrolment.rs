@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use http::HeaderValue;
 use muster_master::{
-    leader::enrol::PendingHost,
+    leader::hosts::enrol::PendingHost,
     store::{decode, encode},
 };
 use muster_node::Token;

@@ -1,6 +1,6 @@
 //! The settings of notification targets, and cursors of the event stream.
 
-use muster_master::{leader::notifications::Target, store::event_log::Cursor};
+use muster_master::{leader::events::notifications::Target, store::event_log::Cursor};
 
 pub(crate) fn read(data: &[u8]) {
     let (text, cluster) = (String::from_utf8_lossy(data), &crate::EXAMPLES[0].0);

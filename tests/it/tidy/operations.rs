@@ -41,7 +41,7 @@ fn the_master_and_the_engine_ask_operations_instead_of_naming_them() {
     let (names, sources) =
         (Vec::from_iter(on_the_wire().into_iter().map(|(name, _)| format!("Op::{name}("))), sources("rs"));
     for (directory, allowed) in
-        [("master/src/leader/admission/", 0), ("master/src/", 15), ("core/src/engine/", 4)]
+        [("master/src/leader/jobs/admission/", 0), ("master/src/", 15), ("core/src/engine/", 4)]
     {
         let lines =
             sources.iter().filter(|it| it.path.starts_with(directory)).flat_map(|it| it.product_lines());

@@ -5,11 +5,13 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{
     driver::QueueState,
     leader::{
-        enrol::{PendingHost, Token},
-        hookset::HookSetRecord,
-        host_facts::StoredFacts,
+        guests::watcher::Attempts,
+        hosts::{
+            enrol::{PendingHost, Token},
+            hookset::HookSetRecord,
+            host_facts::StoredFacts,
+        },
         reconcile::Timer,
-        watcher::Attempts,
     },
     pki::{ca::Issued, cluster_keys::ClusterKeys},
     store::{ClusterRecordError, Records, ValueError, cluster_from, decode, jobs_from, keys, with_prefix},

@@ -15,7 +15,7 @@ use muster_proto::v1;
 use tar::{Builder, EntryType, Header};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
-use crate::leader::{hookset::HookSets, state::LeaderState, store_copy};
+use crate::leader::{hosts::hookset::HookSets, offsite::store_copy, state::LeaderState};
 
 const PART_BYTES: usize = 1 << 20;
 

@@ -3,6 +3,7 @@
 mod access;
 mod configuration;
 mod drill_scripts;
+pub(crate) mod store_copy;
 
 pub(crate) use self::{
     access::{add_secrets, drop_unused_secrets, list, read_backup},

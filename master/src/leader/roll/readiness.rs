@@ -9,7 +9,7 @@ use muster_core::{calls::Output, model::Instance, names::NodeName, text::duratio
 
 use crate::{
     leader::{
-        mirrors::{degraded, mirrors_of},
+        guests::mirrors::{degraded, mirrors_of},
         state::LeaderState,
     },
     nodes::{OnProgress, Progress},

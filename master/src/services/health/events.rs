@@ -14,7 +14,7 @@ use tonic::Status;
 use crate::{
     leader::{
         cluster_handle::ClusterHandle,
-        event_log::{read, visible_event},
+        events::event_log::{read, visible_event},
     },
     services::{access::Call, permits::in_turn},
     store::{

@@ -15,7 +15,7 @@ use muster_proto::v1;
 use tonic::Status;
 
 use crate::{
-    leader::{problems::Silences, state::LeaderState},
+    leader::{events::problems::Silences, state::LeaderState},
     services::access::{Call, change_hooks},
 };
 

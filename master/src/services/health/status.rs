@@ -20,8 +20,11 @@ use tonic::Status;
 use super::silences;
 use crate::{
     leader::{
-        checks, event_log::visible_problem, monitor::snapshot, reconcile::millis,
-        running_guests::RunningGuests, state::LeaderState,
+        events::event_log::visible_problem,
+        guests::running_guests::RunningGuests,
+        health::{checks, monitor::snapshot},
+        reconcile::millis,
+        state::LeaderState,
     },
     services::{access::Call, permits::in_turn},
 };

@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 pub(super) use self::findings::image_findings;
 use crate::{
-    leader::{cluster_handle::ClusterHandle, images::storing_nodes},
+    leader::{cluster_handle::ClusterHandle, hosts::images::storing_nodes},
     nodes::{
         CallError, NodeClient,
         images::{FEATURE, ImageSink, UploadChecks},

@@ -7,8 +7,7 @@ use muster_core::{model::Instance, names::NodeName};
 use muster_proto::v1::{AgentReport, GuestInterface};
 use uuid::Uuid;
 
-use crate::leader::guest_reports::printable;
-use crate::nodes::NodeRegistry;
+use crate::{leader::guests::guest_reports::printable, nodes::NodeRegistry};
 
 /// The limits that node.proto states.
 const INTERFACES_MAX: usize = 32;

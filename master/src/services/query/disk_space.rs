@@ -8,7 +8,7 @@ use muster_proto::v1;
 use tokio::time::timeout;
 
 use crate::leader::{
-    pools::{self, Detail},
+    health::pools::{self, Detail},
     state::LeaderState,
 };
 

@@ -8,12 +8,12 @@ use muster_core::{model::Cluster, names::NodeName, verify::VerifyCode};
 use crate::{
     leader::{
         backups::{Inventory, inventory, records},
-        checks::{
+        cluster_handle::ClusterHandle,
+        health::checks::{
             Busy, Findings,
             exports::{NAMED_MAX, described, missing_exports},
             listed,
         },
-        cluster_handle::ClusterHandle,
     },
     nodes::CallError,
 };

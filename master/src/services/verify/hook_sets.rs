@@ -2,7 +2,7 @@
 
 use muster_core::{model::Cluster, verify::VerifyCode};
 
-use crate::leader::{checks::Findings, hookset};
+use crate::leader::{health::checks::Findings, hosts::hookset};
 
 /// Nodes that do not use the set that they should; one that is not reached is a finding already, and of one that was being
 /// brought a set nothing can be said.

@@ -3,7 +3,7 @@
 use muster_core::{lint::Finding, names::NodeName, verify::VerifyCode};
 use muster_proto::v1;
 
-use crate::{leader::checks::Findings, nodes::inactive_scripts::InactiveScripts};
+use crate::{leader::health::checks::Findings, nodes::inactive_scripts::InactiveScripts};
 
 /// Why an entry of a hook directory does not run, and what to do, unless it is plain that it is not meant to.
 fn skipped_unawares(entry: &v1::SkippedEntry) -> Option<&'static str> {

@@ -1,4 +1,4 @@
-//! `gnt-cluster verify`: the checks of [`crate::leader::checks`] on fresh reports, and those that query the nodes.
+//! `gnt-cluster verify`: the checks of [`crate::leader::health::checks`] on fresh reports, and those that query the nodes.
 
 mod exports;
 mod hook_sets;

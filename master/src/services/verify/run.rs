@@ -12,12 +12,14 @@ use super::{
 };
 use crate::{
     leader::{
-        checks::{Busy, advice, check},
-        hookset,
-        loss_rehearsal::blocking_guards,
-        running_guests::RunningGuests,
+        guests::running_guests::RunningGuests,
+        health::{
+            checks::{Busy, advice, check},
+            loss_rehearsal::blocking_guards,
+            volumes::PoolReports,
+        },
+        hosts::hookset,
         state::LeaderState,
-        volumes::PoolReports,
     },
     services::{images::image_findings, query::node_hooks},
 };
@@ -27,7 +29,7 @@ use crate::{
 /// # Errors
 /// When there is no cluster here, or it is destroyed meanwhile.
 pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Status> {
-    crate::leader::comparison::confirm_now(&term.handle).await?;
+    crate::leader::guests::comparison::confirm_now(&term.handle).await?;
     let before = term.handle.cluster()?;
     let busy = Busy::begin(&term.handle.view);
     let online: Vec<_> = before.nodes.values().filter(|node| !node.offline).collect();

@@ -22,7 +22,7 @@ use muster_core::{
     recovery::{FREEZE_WAIT_MS, GuardReport, Permit},
     spec::GuestSpec,
 };
-use muster_master::leader::recovery::{Action, Planner, Situation, Testimony};
+use muster_master::leader::guests::recovery::{Action, Planner, Situation, Testimony};
 use uuid::Uuid;
 
 use super::{

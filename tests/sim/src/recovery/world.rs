@@ -10,7 +10,7 @@ use muster_core::{
     params::Overrides,
     recovery::{GuardReport, Permit, check_proof},
 };
-use muster_master::leader::recovery::Waits;
+use muster_master::leader::guests::recovery::Waits;
 use uuid::Uuid;
 
 use super::{

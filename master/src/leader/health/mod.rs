@@ -1,0 +1,7 @@
+//! The checks of `verify`, the tasks that turn their findings into problems, and the rehearsal of a host's loss.
+
+pub(crate) mod checks;
+pub(crate) mod loss_rehearsal;
+pub(crate) mod monitor;
+pub(crate) mod pools;
+pub(crate) mod volumes;

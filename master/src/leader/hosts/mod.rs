@@ -1,0 +1,9 @@
+//! Enrolment of hosts, their facts, and what the master keeps on them: the hook set, images and the master address.
+
+pub mod enrol;
+pub(super) mod first_address;
+pub(crate) mod hookset;
+pub mod host_facts;
+pub(crate) mod images;
+pub(crate) mod master_address;
+pub(super) mod patience;
