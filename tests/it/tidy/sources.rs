@@ -123,8 +123,8 @@ fn scripts_stop_at_the_first_error() {
     }
 }
 
-const RUN_STATE: &str = "hypervisor/qemu/run_state.rs";
-const BLOCK_JOBS: &str = "hypervisor/qemu/block_jobs.rs";
+const RUN_STATE: &str = "hypervisor/qemu/state/run_state.rs";
+const BLOCK_JOBS: &str = "hypervisor/qemu/block/block_jobs.rs";
 
 #[test]
 fn each_qmp_command_is_sent_by_its_owner() {
@@ -145,7 +145,7 @@ fn each_qmp_command_is_sent_by_its_owner() {
         ("Command::action(", &[RUN_STATE, "qmp/command.rs"]),
         (r#"::query(""#, &[BLOCK_JOBS, RUN_STATE, "qmp/command.rs"]),
         // The guest agent has a protocol of its own.
-        (r#".execute(""#, &["hypervisor/qemu/agent/mod.rs"]),
+        (r#".execute(""#, &["hypervisor/qemu/guests/agent/mod.rs"]),
     ] {
         assert_eq!(files_with(text), owners, "the files with {text}");
     }

@@ -12,23 +12,26 @@ use uuid::Uuid;
 
 use super::{
     argv::StartMode,
+    block::volumes::Volumes,
+    capture::Capturer,
     disk_move::DiskMover,
     disks,
-    files::file_error,
-    guest::{Guest, State},
-    guests::Guests,
-    host_shutdown, hotplug,
-    launch::{self, Launcher},
-    live_migration::{self, Migrations},
-    machine::MachineTypeCache,
+    guests::{
+        Guests,
+        guest::{Guest, State},
+    },
+    host::machine::MachineTypeCache,
+    hotplug,
+    lifecycle::{
+        host_shutdown,
+        launch::{self, Launcher},
+        reboot, shutdown,
+    },
+    migration::{self, Migrations},
     mirror::Mirroring,
-    reboot,
-    record::Ended,
-    replicas::Records,
-    resume, shutdown,
-    snapshot::Capturer,
+    resume,
+    state::{files::file_error, record::Ended, replicas::Records},
     stats,
-    volumes::Volumes,
 };
 use crate::{
     cancel::Cancel,
@@ -179,8 +182,7 @@ impl Hypervisor for Qemu {
         let lost = |cause| {
             format!("the guest was forced off and its unwritten data is lost: it was paused by {cause}")
         };
-        let warnings =
-            live_migration::receiver_output(&guest).into_iter().chain(unwritten.map(lost)).collect();
+        let warnings = migration::receiver_output(&guest).into_iter().chain(unwritten.map(lost)).collect();
         self.guests.forget(instance)?;
         Ok(warnings)
     }

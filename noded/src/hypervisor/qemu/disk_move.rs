@@ -9,6 +9,8 @@
 //! QEMU could switch by itself without a pause. But if its answer were lost, the master could not tell which volumes hold
 //! the guest's writes.
 
+mod fill;
+
 use std::{
     future::ready,
     sync::Arc,
@@ -18,19 +20,25 @@ use std::{
 use muster_core::{calls::DiskMove, spec::DiskSpec, storage::VolumeRef};
 use uuid::Uuid;
 
+use self::fill::{MoveFill, STALL_LIMIT};
 use super::{
-    block_jobs::{self, LOOK_PERIOD, Limit},
+    block::{
+        block_jobs::{self, LOOK_PERIOD, Limit},
+        graph::{self, DiskNode},
+        stack::Stack,
+        volumes::Volumes,
+    },
     disk_key::DiskKey,
-    files::{file_error, gone},
-    graph::{self, DiskNode},
-    guest::{Guest, ask},
-    guests::Guests,
+    guests::{
+        Guests,
+        guest::{Guest, ask},
+    },
     mirror,
-    move_fill::{self, MoveFill, STALL_LIMIT},
-    record::{Moving, read_record, write_record},
-    run_state::Reason,
-    stack::Stack,
-    volumes::Volumes,
+    state::{
+        files::{file_error, gone},
+        record::{Moving, read_record, write_record},
+        run_state::Reason,
+    },
 };
 use crate::{
     cancel::Cancel,
@@ -143,7 +151,7 @@ async fn settle(guest: &Guest, disks: &DiskMove, end: MoveEnd) -> Result<(), Hyp
     let client = guest.control().await?;
     let open = graph::disks(guest, &client).await?;
     for (old, new) in disks.volumes.iter().filter(|(old, _)| node_of(&open, *old).is_ok()) {
-        move_fill::remove(guest, &client, *old, new.name).await?;
+        fill::remove(guest, &client, *old, new.name).await?;
     }
     let stack = Stack::lock(guest, &client).await;
     for (old, new) in &disks.volumes {

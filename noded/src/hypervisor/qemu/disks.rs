@@ -7,10 +7,9 @@ use muster_core::spec::DiskSpec;
 use uuid::Uuid;
 
 use super::{
-    graph,
-    guest::{Guest, ask},
+    block::{graph, volumes::Volumes},
+    guests::guest::{Guest, ask},
     mirror,
-    volumes::Volumes,
 };
 use crate::{hypervisor::HypervisorError, qmp::command};
 

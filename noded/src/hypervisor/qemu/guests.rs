@@ -1,5 +1,12 @@
 //! The registry of this host's QEMU guests, with their files and logs.
 
+pub(super) mod agent;
+pub(super) mod guest;
+pub(super) mod guest_agents;
+pub(super) mod io_retry;
+pub(super) mod migration_state;
+pub(super) mod sending;
+
 use std::{
     collections::BTreeMap,
     fs,
@@ -12,10 +19,12 @@ use tokio::runtime::Handle;
 use uuid::Uuid;
 
 use super::{
-    files::{GuestFiles, file_error, gone},
-    guest::Guest,
-    logs::LogArchive,
-    vfio::Vfio,
+    guests::guest::Guest,
+    host::vfio::Vfio,
+    state::{
+        files::{GuestFiles, file_error, gone},
+        logs::LogArchive,
+    },
 };
 use crate::hypervisor::{Consoles, GuestLog, HypervisorError, HypervisorPaths, Logs};
 

@@ -1,169 +1,194 @@
-//! The limits of a migration, its progress as reported by QEMU, and the leftovers of one that failed.
+//! Live migration of guests to another host, over TLS with the nodes' data certificates.
+//!
+//! The source QEMU pauses the guest before the last of its state is sent, and reports `pre-switchover`. Without KVM the
+//! guest is paused before any of it is sent, because TCG misses some of the writes made meanwhile. Then its mirrors are
+//! stopped. Until QEMU has been instructed to continue, any failure leaves the guest on the source. From then on QEMU
+//! decides: the receiver's confirmation that it has everything ends the source's part, and without it the guest
+//! continues to run here. So does a guest for which the master's instruction does not come (`abandoned`).
+//!
+//! The state needed after a daemon crash is in two files of the guest, `incoming.json` on the target and `sending.json`
+//! on the source. Replicas whose mirrors were stopped count as broken until the guest has left, because they would be
+//! if it had to resume here.
 
-use std::{fs, time::Duration};
+mod channel;
+mod convergence;
+mod cpu_features;
+mod receive;
+mod send;
+mod switchover;
+mod takeover;
 
-use muster_core::calls::MigrationLimits;
-use tokio::{sync::broadcast::Receiver, time::timeout};
+use std::{
+    path::{Path, PathBuf},
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use muster_core::calls::{MigrationLimits, MigrationOffer};
+use tokio::time::timeout;
+use uuid::Uuid;
 
 use super::{
-    files::{file_error, gone},
-    guest::{Guest, ask, status},
-    run_state::Reason,
+    guests::{
+        Guests,
+        guest::State,
+        migration_state::LOOK_PERIOD,
+        sending::{give_up, refused},
+    },
+    host::machine,
+    lifecycle::{abandoned, launch::Launcher},
+    state::record::Ended,
 };
 use crate::{
-    hypervisor::HypervisorError,
-    qmp::{
-        Event, Qmp,
-        command::{self, Command},
-        reply::{MigrationInfo, MigrationStatus, VmStatus},
-    },
+    cancel::Cancel,
+    guest_users::GuestUsers,
+    hypervisor::{Destination, HypervisorError, LiveMigration, Receiver, Source, StartRequest},
+    program_log::tail,
+    progress::ProgressFn,
 };
 
-/// Between two looks at a migration.
-pub(super) const LOOK_PERIOD: Duration = Duration::from_millis(50);
-/// QEMU's default for the longest pause.
-const DOWNTIME_DEFAULT_MS: u32 = 300;
-/// A bandwidth that no network reaches. QEMU's default is 128 MiB/s.
-const UNLIMITED_MIB_S: u32 = 1 << 20;
+pub(super) use self::receive::{receiver_output, resume};
 
-/// Returns the longest pause that QEMU may plan.
-pub(super) fn downtime_ms(limits: MigrationLimits) -> u32 {
-    if limits.downtime_ms == 0 { DOWNTIME_DEFAULT_MS } else { limits.downtime_ms }
+/// The time for the monitor to notice that a guest whose migration has failed has shut down or crashed.
+const EXIT_LIMIT: Duration = Duration::from_secs(2);
+/// The lowest bandwidth limit with which multifd is used. Its connections send 512 KiB at a time, and QEMU checks the limit
+/// ten times a second, so it can be exceeded by 20 MiB/s. One core suffices below this.
+const MULTIFD_MIB_S_MIN: u32 = 200;
+
+/// QEMU's implementation of [`LiveMigration`].
+pub(super) struct Migrations {
+    pub(super) guests: Arc<Guests>,
+    pub(super) launcher: Arc<Launcher>,
+    pub(super) users: GuestUsers,
+    /// The link to the directory with this node's data certificate.
+    pub(super) certificates: PathBuf,
 }
 
-/// Returns the command that sets the limits. Both are always set, because QEMU keeps the limits of a failed
-/// attempt.
-pub(super) fn set_limits(limits: MigrationLimits) -> Command {
-    let mib_s = if limits.bandwidth_mib_s == 0 { UNLIMITED_MIB_S } else { limits.bandwidth_mib_s };
-    command::migrate_set_limits(u64::from(mib_s) << 20, downtime_ms(limits))
-}
-
-/// The stage of a migration, derived from QEMU's status.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stage {
-    /// Nothing is sent.
-    None,
-    /// The guest computes and is sent.
-    Going,
-    /// The guest is stopped, and all but the last of it was sent.
-    Ready,
-    /// The last of it is sent.
-    Leaving,
-    /// It is being given up.
-    Ending,
-    /// It was given up, or it failed.
-    Over,
-    /// The receiver has it.
-    Completed,
-}
-
-/// A migration as reported by QEMU.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Migration {
-    pub(super) stage: Stage,
-    pub(super) sent: u64,
-    pub(super) remaining: u64,
-    pub(super) total: u64,
-    /// How often QEMU has collected the changed pages.
-    pub(super) syncs: u64,
-    /// The share of time in which auto-converge keeps the guest's CPUs from running.
-    pub(super) throttle_percent: u64,
-    pub(super) dirty_bytes_per_second: u64,
-    pub(super) words: String,
-}
-
-impl Migration {
-    pub(super) fn of(info: MigrationInfo) -> Self {
-        let stage = match info.status.unwrap_or(MigrationStatus::None) {
-            MigrationStatus::None => Stage::None,
-            MigrationStatus::Setup | MigrationStatus::Active | MigrationStatus::WaitUnplug => Stage::Going,
-            MigrationStatus::PreSwitchover => Stage::Ready,
-            MigrationStatus::Completed => Stage::Completed,
-            MigrationStatus::Failed | MigrationStatus::Cancelled => Stage::Over,
-            MigrationStatus::Cancelling | MigrationStatus::Failing => Stage::Ending,
-            MigrationStatus::Other => Stage::Leaving,
-        };
-        Migration {
-            stage,
-            sent: info.ram.transferred,
-            remaining: info.ram.remaining,
-            total: info.ram.total,
-            syncs: info.ram.dirty_sync_count,
-            throttle_percent: info.cpu_throttle_percentage,
-            dirty_bytes_per_second: info.ram.dirty_pages_rate.saturating_mul(info.ram.page_size),
-            words: info.error_desc.unwrap_or_else(|| "QEMU reported no reason".to_owned()),
-        }
-    }
-
-    pub(super) async fn look(guest: &Guest, client: &Qmp) -> Result<Self, HypervisorError> {
-        let mut migration = Self::of(ask(guest, client, command::query_migrate()).await?);
-        // A guest that arrived here says so for as long as it is not sent on.
-        let is_sent = |status| matches!(status, VmStatus::FinishMigrate | VmStatus::Postmigrate);
-        if migration.stage == Stage::Completed && !is_sent(status(guest, client).await?) {
-            migration.stage = Stage::None;
-        }
-        Ok(migration)
+impl Migrations {
+    /// Runs a part that gives up when it is told to.
+    fn until_told<T>(
+        &self,
+        instance: Uuid,
+        cancel: &Cancel,
+        part: impl Future<Output = Result<T, HypervisorError>>,
+    ) -> Result<T, HypervisorError> {
+        self.guests.runtime.block_on(async {
+            tokio::select! {
+                done = part => done,
+                () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
+            }
+        })
     }
 }
 
-/// Waits until a migration's status changes, or for a short period. A paused guest must not wait for the next poll.
-pub(super) async fn next_look(events: &mut Receiver<Event>) {
-    let changed = async { while events.recv().await.is_ok_and(|event| event.name != "MIGRATION") {} };
-    let _or_polled = timeout(LOOK_PERIOD, changed).await;
-}
-
-/// Refuses a guest that is being sent or has been sent, and removes what a failed migration has left.
-pub(super) async fn leave(guest: &Guest, client: &Qmp, status: VmStatus) -> Result<(), HypervisorError> {
-    let sending = &guest.files.sending;
-    if status == VmStatus::Postmigrate || sending.exists() {
-        if !matches!(Migration::look(guest, client).await?.stage, Stage::None | Stage::Over) {
-            let words = "it is paused for a migration to another node, and cannot be resumed here";
-            return Err(HypervisorError::Control { instance: guest.instance, words: words.to_owned() });
+impl LiveMigration for Migrations {
+    fn offer(
+        &self,
+        instance: Uuid,
+        bandwidth_mib_s: u32,
+        cancel: &Cancel,
+    ) -> Result<MigrationOffer, HypervisorError> {
+        let guest = self.guests.require_up(instance)?;
+        if guest.spec().is_some_and(|spec| spec.hv.passes_devices()) {
+            return Err(refused(&guest, "it runs with a passed PCI device; use gnt-instance failover"));
         }
-        gone(fs::remove_file(sending)).map_err(|source| file_error("remove", sending, source))?;
+        self.until_told(instance, cancel, async {
+            let client = guest.control().await?;
+            Ok(MigrationOffer {
+                cpu_features: cpu_features::of(&guest, &client).await?,
+                multifd: !(1..MULTIFD_MIB_S_MIN).contains(&bandwidth_mib_s)
+                    && channel::has_safe_multifd(&guest, &client).await?,
+                ..MigrationOffer::default()
+            })
+        })
     }
-    guest.run_state.withdraw(&[Reason::Migration]).await
-}
 
-#[cfg(test)]
-mod tests {
-    use serde_json::{from_value, json};
+    fn receive(
+        &self,
+        request: &StartRequest,
+        from: &Source<'_>,
+        cancel: &Cancel,
+    ) -> Result<Receiver, HypervisorError> {
+        let mut request = request.clone();
+        // A source before 0.3.0 names no features, so the model's name must do.
+        machine::accept_cpu(
+            &mut request.guest,
+            from.ignore_cpu_mismatch || !from.offer.cpu_features.is_empty(),
+        )?;
+        // Cancelled in its middle it leaves no guest: it waits for nothing but the start, which is.
+        self.guests.runtime.block_on(self.receive_here(&request, from, cancel))
+    }
 
-    use super::*;
+    fn arrived_at_ms(&self, instance: Uuid) -> Option<u64> {
+        self.guests.get_up(instance).filter(|guest| guest.files.incoming.exists())?.paused_at_ms()
+    }
 
-    #[test]
-    fn a_migration_is_read_as_qemu_tells_it() {
-        let stages = [
-            (json!({}), Stage::None),
-            (json!({ "status": "none" }), Stage::None),
-            (json!({ "status": "setup" }), Stage::Going),
-            (json!({ "status": "active" }), Stage::Going),
-            (json!({ "status": "pre-switchover" }), Stage::Ready),
-            (json!({ "status": "device" }), Stage::Leaving),
-            (json!({ "status": "cancelling" }), Stage::Ending),
-            (json!({ "status": "failing" }), Stage::Ending),
-            (json!({ "status": "cancelled" }), Stage::Over),
-            (json!({ "status": "failed" }), Stage::Over),
-            (json!({ "status": "completed" }), Stage::Completed),
-            (json!({ "status": "completed", "ram": { "remaining": -1 } }), Stage::Completed),
-        ];
-        for (told, expected) in stages {
-            assert_eq!(Migration::of(from_value(told.clone()).unwrap()).stage, expected, "{told}");
+    fn send(
+        &self,
+        instance: Uuid,
+        to: &Destination,
+        limits: MigrationLimits,
+        tell: ProgressFn<'_>,
+        cancel: &Cancel,
+    ) -> Result<(), HypervisorError> {
+        let guest = self.guests.require_up(instance)?;
+        let turn = self.until_told(instance, cancel, async { Ok(guest.migration_turn.lock().await) })?;
+        let sent = self.until_told(instance, cancel, self.send_away(&guest, to, limits, tell));
+        if sent.is_err() && !guest.has_ended() {
+            self.guests.runtime.block_on(async {
+                if let Err(error) = async { give_up(&guest, &*guest.control().await?).await }.await {
+                    tracing::warn!(guest = %instance, %error, "a guest whose migration failed is not resumed yet");
+                    let _still_up = timeout(EXIT_LIMIT, guest.ended()).await;
+                } else if guest.has_halted.load(Ordering::SeqCst) {
+                    let _still_up = timeout(EXIT_LIMIT, guest.ended()).await;
+                }
+            });
         }
-        let told = json!({
-            "status": "active", "error-desc": "no route", "cpu-throttle-percentage": 20,
-            "ram": { "transferred": 7, "remaining": 3, "total": 9, "dirty-sync-count": 2, "dirty-pages-rate": 2, "page-size": 4096 },
-        });
-        let expected = Migration {
-            stage: Stage::Going,
-            sent: 7,
-            remaining: 3,
-            total: 9,
-            syncs: 2,
-            throttle_percent: 20,
-            dirty_bytes_per_second: 8192,
-            words: "no route".to_owned(),
-        };
-        assert_eq!(Migration::of(from_value(told).unwrap()), expected);
+        drop(turn);
+        let _runtime = self.guests.runtime.enter();
+        abandoned::watch(&guest);
+        sent.map_err(|error| match (guest.state(), guest.crash_cause()) {
+            (_, Some(cause)) => refused(&guest, format!("it has crashed: {cause}")),
+            (State::Ended(Ended::ShutDown), _) => refused(&guest, "it has shut down during the migration"),
+            (State::Ended(Ended::Crashed), _) => {
+                refused(&guest, format!("its QEMU has exited{}", tail(&guest.files.log)))
+            }
+            (State::Unknown | State::Running | State::Paused, _) => error,
+        })
+    }
+
+    fn take_over(
+        &self,
+        request: &StartRequest,
+        monitor: &Path,
+        tell: ProgressFn<'_>,
+        cancel: &Cancel,
+    ) -> Result<Vec<String>, HypervisorError> {
+        let instance = request.guest.uuid;
+        self.abort_takeover(instance, monitor)?;
+        let taken = self.guests.runtime.block_on(self.pull(request, monitor, tell, cancel));
+        // The guest must not wait for the master's undo, which reports a failure of this.
+        if taken.is_err() {
+            let _repeated_by_the_undo = self.abort_takeover(instance, monitor);
+        }
+        taken
+    }
+
+    fn abort_takeover(&self, instance: Uuid, monitor: &Path) -> Result<(), HypervisorError> {
+        self.guests.runtime.block_on(self.abort_pull(instance, monitor))
+    }
+
+    fn finish(&self, instance: Uuid, _cancel: &Cancel) -> Result<Option<u64>, HypervisorError> {
+        let Some(guest) = self.guests.get(instance) else { return Ok(None) };
+        // Once it is told to go nothing may break it off: it has limits of its own.
+        self.guests.runtime.block_on(self.finish_here(&guest))
+    }
+
+    fn cancel(&self, instance: Uuid, cancel: &Cancel) -> Result<(), HypervisorError> {
+        let Some(guest) = self.guests.get_up(instance) else { return Ok(()) };
+        self.until_told(instance, cancel, async {
+            let _turn = guest.migration_turn.lock().await;
+            give_up(&guest, &*guest.control().await?).await
+        })
     }
 }

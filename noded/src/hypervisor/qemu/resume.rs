@@ -6,8 +6,11 @@ use muster_host::error_chain;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    guest::{Guest, ask, status},
-    io_retry, live_migration, migration,
+    guests::{
+        guest::{Guest, ask, status},
+        io_retry, migration_state,
+    },
+    migration,
 };
 use crate::{
     cancel::Cancel,
@@ -51,12 +54,12 @@ async fn resume_and_confirm(guest: &Guest) -> Result<(), HypervisorError> {
         if before == VmStatus::Suspended {
             wake(guest, &client).await?;
         } else if !matches!(before, VmStatus::Running | VmStatus::Inmigrate) {
-            migration::leave(guest, &client, before).await?;
+            migration_state::leave(guest, &client, before).await?;
             if before == VmStatus::Postmigrate {
                 guest.run_state.resume(&client).await?;
             }
         }
-        live_migration::resume(guest).await
+        migration::resume(guest).await
     };
     // A migration hides the run state that the guest had before.
     if matches!(before, VmStatus::IoError | VmStatus::Inmigrate | VmStatus::Postmigrate)

@@ -16,8 +16,8 @@ use tokio::{
 use uuid::Uuid;
 
 use super::{
-    guest::{Guest, Sample},
-    procfs,
+    guests::guest::{Guest, Sample},
+    host::procfs,
 };
 use crate::{
     hypervisor::GuestStats,

@@ -4,7 +4,7 @@ use muster_core::params::{DiskDiscard, HvParams};
 use serde_json::{Value, json};
 
 use crate::{
-    hypervisor::qemu::{disk_io::Volume, disk_key::DiskKey},
+    hypervisor::qemu::{disk_key::DiskKey, host::disk_io::Volume},
     qmp::objects,
 };
 

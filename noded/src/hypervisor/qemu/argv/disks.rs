@@ -8,7 +8,7 @@ use muster_core::{
 use serde_json::{Value, json};
 
 use super::{Line, block, boot, layout, pci};
-use crate::hypervisor::qemu::{disk_io::Volume, disk_key::DiskKey};
+use crate::hypervisor::qemu::{disk_key::DiskKey, host::disk_io::Volume};
 
 pub(super) fn add(line: &mut Line, guest: &GuestSpec, layout: &Layout, volumes: &[Volume]) {
     if guest.hv.disk_type == DiskType::ScsiHd {

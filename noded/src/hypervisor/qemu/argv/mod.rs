@@ -18,6 +18,7 @@ pub(super) mod media;
 pub(super) mod memory;
 pub(super) mod nics;
 mod pci;
+pub(super) mod roots;
 pub(super) mod screen;
 #[cfg(test)]
 mod tests;
@@ -32,7 +33,7 @@ use muster_core::spec::{GuestSpec, Machine};
 use serde_json::{Value, json};
 
 use self::{nics::TapFds, screen::VncPort};
-use super::{super::Boot, disk_io::Volume, files::GuestFiles};
+use super::{super::Boot, host::disk_io::Volume, state::files::GuestFiles};
 
 /// The files and descriptors that the node provides to a guest.
 #[derive(Debug, Clone)]

@@ -7,8 +7,8 @@ use serde_json::json;
 
 use super::Line;
 use crate::hypervisor::qemu::{
+    argv::roots::{self, TPM_ROOT},
     disk_key::DiskKey,
-    roots::{self, TPM_ROOT},
 };
 
 /// QEMU's ends of its connections to the relay.

@@ -12,9 +12,11 @@ use crate::{
         hotplug_rules::disk_label,
         qemu::{
             argv::{self, layout},
-            graph::{self, DiskNode},
-            stack::Stack,
-            volumes::Volumes,
+            block::{
+                graph::{self, DiskNode},
+                stack::Stack,
+                volumes::Volumes,
+            },
         },
     },
     qmp::command,

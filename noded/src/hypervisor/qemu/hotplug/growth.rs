@@ -12,14 +12,14 @@ use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
+            block::{graph, stack::Stack, volumes::Volumes},
             disk_key::DiskKey,
-            files::{file_error, gone},
-            graph,
-            guest::Guest,
-            record::{read_record, write_record},
-            run_state::Reason,
-            stack::Stack,
-            volumes::Volumes,
+            guests::guest::Guest,
+            state::{
+                files::{file_error, gone},
+                record::{read_record, write_record},
+                run_state::Reason,
+            },
         },
     },
     qmp::{Qmp, command},

@@ -27,10 +27,10 @@ use tokio::sync::MutexGuard;
 
 use self::reconcile::reconcile;
 use super::{
-    balloon, disk_limits,
-    files::file_error,
-    guest::{Guest, ask, status},
-    volumes::Volumes,
+    block::{disk_limits, volumes::Volumes},
+    devices::balloon,
+    guests::guest::{Guest, ask, status},
+    state::files::file_error,
 };
 use crate::{
     cancel::Cancel,

@@ -19,10 +19,9 @@ use crate::{
         HypervisorError,
         qemu::{
             argv::{self, layout},
-            balloon, disk_limits, graph,
-            guest::Guest,
-            pinning,
-            stack::Stack,
+            block::{disk_limits, graph, stack::Stack},
+            devices::{balloon, pinning},
+            guests::guest::Guest,
         },
     },
     qmp::{Event, Qmp, command},

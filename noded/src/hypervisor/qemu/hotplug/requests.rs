@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use crate::hypervisor::{
     HypervisorError,
-    qemu::{
+    qemu::state::{
         files::{GuestFiles, file_error},
         record::{read_record, write_record},
     },

@@ -13,10 +13,9 @@ use crate::{
     hypervisor::{
         AgentError, HotplugError, HypervisorError,
         qemu::{
-            agent::Units,
             argv::memory::{backend, backend_id, dimm, dimm_id},
-            guest_agents::check_port,
-            huge_pages,
+            guests::{agent::Units, guest_agents::check_port},
+            host::huge_pages,
         },
     },
     qmp::command,

@@ -11,8 +11,8 @@ use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            graph::{self, DiskNode},
-            guest::{Guest, ask},
+            block::graph::{self, DiskNode},
+            guests::guest::{Guest, ask},
         },
     },
     qmp::{

@@ -14,7 +14,7 @@ use crate::{
     cancel::Cancel,
     hypervisor::{
         HypervisorError, MirrorReport, MirrorTarget, Mirrors,
-        qemu::replicas::{CopyRecord, Status, refused},
+        qemu::state::replicas::{CopyRecord, Status, refused},
     },
     progress::ProgressFn,
 };

@@ -28,11 +28,13 @@ use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            block_jobs::{self, LOOK_PERIOD, Limit},
-            graph,
-            guest::{Guest, ask},
-            replicas::refused,
-            stack::Stack,
+            block::{
+                block_jobs::{self, LOOK_PERIOD, Limit},
+                graph,
+                stack::Stack,
+            },
+            guests::guest::{Guest, ask},
+            state::replicas::refused,
         },
     },
     qmp::{

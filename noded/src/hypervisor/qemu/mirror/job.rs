@@ -16,11 +16,13 @@ use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            block_jobs::{self, Limit},
-            graph::{self, DiskNode},
-            guest::{Guest, ask},
-            roots::JOB_ROOT,
-            stack::Stack,
+            argv::roots::JOB_ROOT,
+            block::{
+                block_jobs::{self, Limit},
+                graph::{self, DiskNode},
+                stack::Stack,
+            },
+            guests::guest::{Guest, ask},
         },
     },
     qmp::{

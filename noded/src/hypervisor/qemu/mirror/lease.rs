@@ -20,8 +20,8 @@ use uuid::Uuid;
 use super::{Mirroring, liveness::SILENCE_LIMIT};
 use crate::{
     hypervisor::qemu::{
-        guest::{Guest, State},
-        replicas::{CopyRecord, GuestMirrors},
+        guests::guest::{Guest, State},
+        state::replicas::{CopyRecord, GuestMirrors},
     },
     nbd_handshake::probe,
     process,

@@ -8,11 +8,8 @@ use std::{net::SocketAddr, pin::pin, time::Duration};
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::{
-    super::guest::Guest,
-    job::{self, Job, Names},
-};
-use crate::{nbd_handshake::greeting, qmp::Qmp};
+use super::job::{self, Job, Names};
+use crate::{hypervisor::qemu::guests::guest::Guest, nbd_handshake::greeting, qmp::Qmp};
 
 /// How long the greeting alone is awaited.
 const GREETING_WAIT: Duration = Duration::from_millis(500);

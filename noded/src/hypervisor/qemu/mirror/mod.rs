@@ -32,11 +32,12 @@ use self::{
     watch::{ObservedMirror, cut_if_silent},
 };
 use super::{
-    graph::{self, DiskNode},
-    guest::Guest,
-    guests::Guests,
-    replicas::{CopyRecord, GuestMirrors, Records, Status, refused},
-    volumes::Volumes,
+    block::{
+        graph::{self, DiskNode},
+        volumes::Volumes,
+    },
+    guests::{Guests, guest::Guest},
+    state::replicas::{CopyRecord, GuestMirrors, Records, Status, refused},
 };
 use crate::{
     hypervisor::HypervisorError,

@@ -16,8 +16,8 @@ use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            guest::{Guest, status},
-            replicas::{GuestMirrors, Status, refused},
+            guests::guest::{Guest, status},
+            state::replicas::{GuestMirrors, Status, refused},
         },
     },
     nbd_handshake::greets,

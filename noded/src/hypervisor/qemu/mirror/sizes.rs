@@ -13,10 +13,10 @@ use crate::{
     hypervisor::{
         HypervisorError,
         qemu::{
-            graph::{self, DiskNode},
-            guest::Guest,
+            block::graph::{self, DiskNode},
+            guests::guest::Guest,
             hotplug,
-            replicas::refused,
+            state::replicas::refused,
         },
     },
     qmp::Qmp,

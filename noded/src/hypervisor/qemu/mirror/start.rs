@@ -18,9 +18,9 @@ use crate::{
     hypervisor::{
         HypervisorError, MirrorTarget,
         qemu::{
-            graph::{self, DiskNode},
-            guest::{Guest, status},
-            replicas::{CopyRecord, Status, refused},
+            block::graph::{self, DiskNode},
+            guests::guest::{Guest, status},
+            state::replicas::{CopyRecord, Status, refused},
         },
     },
     nbd_handshake::greets,

@@ -22,8 +22,8 @@ use uuid::Uuid;
 use super::{LOOK_LIMIT, disk_node, job, lease, liveness::is_alive};
 use crate::{
     hypervisor::qemu::{
-        guest::Guest,
-        replicas::{CopyRecord, GuestMirrors, Status},
+        guests::guest::Guest,
+        state::replicas::{CopyRecord, GuestMirrors, Status},
     },
     qmp::Qmp,
 };

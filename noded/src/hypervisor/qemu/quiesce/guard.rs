@@ -16,11 +16,11 @@ use uuid::Uuid;
 use super::undo;
 use crate::{
     hypervisor::qemu::{
-        agent::AgentClient,
-        files::GuestFiles,
-        guest::Guest,
-        guests::Guests,
-        run_state::{Reason, RunControl},
+        guests::{Guests, agent::AgentClient, guest::Guest},
+        state::{
+            files::GuestFiles,
+            run_state::{Reason, RunControl},
+        },
     },
     qmp::Qmp,
 };

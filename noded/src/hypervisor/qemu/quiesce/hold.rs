@@ -12,7 +12,10 @@ use super::{
 use crate::{
     hypervisor::{
         AgentError, CaptureRequest,
-        qemu::{guest::Guest, guest_agents::check_port, guests::Guests, run_state::Reason},
+        qemu::{
+            guests::{Guests, guest::Guest, guest_agents::check_port},
+            state::run_state::Reason,
+        },
     },
     qmp::{FLUSH_LIMIT, Qmp},
 };

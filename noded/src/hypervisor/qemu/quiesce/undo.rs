@@ -5,7 +5,10 @@ use std::{error::Error, fs::File, future::Future, io, sync::Arc, time::Duration}
 use muster_host::{FileLock, remove_file};
 use tokio::time::{Instant, sleep};
 
-use crate::hypervisor::qemu::{agent::AgentClient, files::GuestFiles, guest::Guest, run_state::Reason};
+use crate::hypervisor::qemu::{
+    guests::{agent::AgentClient, guest::Guest},
+    state::{files::GuestFiles, run_state::Reason},
+};
 
 const THAW_LIMIT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use crate::{
     hypervisor::{
         DiskStats,
-        qemu::{disk_key::DiskKey, guest::Guest},
+        qemu::{disk_key::DiskKey, guests::guest::Guest},
     },
     qmp::{Qmp, QmpError, command, reply::BlockStats},
 };
@@ -39,7 +39,7 @@ pub(super) async fn watch(guest: &Guest, period: Duration, store: impl Fn(Vec<Di
                     // Here, because QEMU has just answered.
                     if spec.hv.has_balloon() {
                         let _keeps_the_last_value =
-                            crate::hypervisor::qemu::balloon::read(guest, &client).await;
+                            crate::hypervisor::qemu::devices::balloon::read(guest, &client).await;
                     }
                 }
                 Err(QmpError::Silent { .. }) => {

@@ -1,0 +1,68 @@
+//! Makes volumes accessible to a guest's QEMU, which runs as a user of its own.
+
+use std::{fs, os::unix::fs::MetadataExt, path::PathBuf};
+
+use muster_core::spec::DiskSpec;
+use serde_json::Value;
+use uuid::Uuid;
+
+use crate::{
+    guest_users::{GuestUsers, raise_file_limit},
+    hypervisor::{
+        HotplugError, HypervisorError,
+        qemu::{argv, disk_key::DiskKey, guests::guest::Guest, host::disk_io},
+    },
+    process,
+    storage::{DiskAddress, DiskStores},
+};
+
+/// The node's volumes, and the users to whom they are given.
+#[derive(Clone)]
+pub(crate) struct Volumes {
+    pub(crate) stores: DiskStores,
+    pub(crate) users: GuestUsers,
+}
+
+impl Volumes {
+    /// Gives a disk's volume to the guest's user. Returns its address and its size in bytes.
+    pub(crate) fn give_disk(
+        &self,
+        instance: Uuid,
+        disk: &DiskSpec,
+    ) -> Result<(DiskAddress, u64), HypervisorError> {
+        let failed = |source| HypervisorError::Disk { instance, source };
+        let (address, bytes) =
+            self.stores.of_volume(&disk.volume).and_then(|volume| volume.attach(None)).map_err(failed)?;
+        self.users.give(instance, address.path())?;
+        Ok((address, bytes))
+    }
+
+    /// Gives a disk's volume to a running guest's user, and describes its block node.
+    pub(crate) async fn block_node(&self, guest: &Guest, disk: &DiskSpec) -> Result<Value, HypervisorError> {
+        let hv = guest.spec().map(|spec| spec.hv.clone()).unwrap_or_default();
+        let volume = disk_io::resolve(&self.users, &hv, disk, self.give_disk(guest.instance, disk)?).await;
+        Ok(argv::block::node(&hv, &DiskKey::of(disk.volume.name), &volume))
+    }
+
+    /// Returns the volume of a guest's disk, if this daemon would read what the guest does. Its file may have been deleted or
+    /// replaced, and then only QEMU can copy it.
+    pub(crate) fn open_disk_of(&self, guest: &Guest, disk: Uuid) -> Option<crate::storage::Volume> {
+        let volume = self.stores.of(disk).ok()?;
+        let DiskAddress::File(path) = volume.address().ok()? else { return Some(volume) };
+        let identity = |path: PathBuf| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+        let (named, qemu) = (identity(path)?, process::find(&guest.files.pid)?);
+        let mut open = fs::read_dir(format!("/proc/{}/fd", qemu.pid)).ok()?.flatten();
+        open.any(|fd| identity(fd.path()) == Some(named)).then_some(volume)
+    }
+
+    /// Raises QEMU's file size limit so that it can write a volume to its end. Returns the volume's size in bytes.
+    pub(crate) async fn allow_writes(&self, guest: &Guest, disk: &DiskSpec) -> Result<u64, HypervisorError> {
+        let (instance, volume) = (guest.instance, disk.volume.name);
+        let size = self.stores.of_volume(&disk.volume).and_then(|store| store.size());
+        let bytes = size.map_err(|source| HypervisorError::Disk { instance, source })?;
+        let qemu = process::find(&guest.files.pid).ok_or(HypervisorError::NotRunning(instance))?;
+        let raised = raise_file_limit(qemu.pid, bytes).await;
+        raised.map_err(|source| HotplugError::FileLimit { volume, bytes, source })?;
+        Ok(bytes)
+    }
+}
