@@ -26,11 +26,10 @@ use crate::{
     ganeti,
     hypervisor::{HypervisorKind, MirrorTarget, Mirrors, StartRequest},
     network::add_deferred_routes,
-    node::Node,
+    node::{Node, volume_calls},
     os::OsError,
     share::{ShareProbe, wait_for_locks},
     storage::{PoolSet, Task},
-    volume_calls,
 };
 
 fn invalid(text: impl Into<String>) -> Status {

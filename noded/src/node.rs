@@ -1,5 +1,10 @@
 //! The backends with which a node runs guests: hypervisors, disks, exports and OS definitions.
 
+pub(crate) mod console_sessions;
+pub(crate) mod faults;
+pub(crate) mod label_calls;
+pub(crate) mod volume_calls;
+
 use std::{
     path::PathBuf,
     sync::{Arc, Mutex},
@@ -11,26 +16,25 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::{
-    call_registry::{NodeAnswer, NodeCalls, NodeProgress},
-    captures::ActiveCaptures,
-    console_sessions::ConsoleSessions,
-    copy_sessions::Sessions,
-    faults::Faults,
     guest_users::{GuestUserError, GuestUsers},
     host_shutdown::{GuestCalls, StoppingMarker},
     hypervisor::{HypervisorError, HypervisorPaths, Hypervisors, configure_replica_timeout},
     images::{ImageStore, Sandbox},
-    job_locks::JobLocks,
-    labels::Labels,
+    jobs::{
+        call_registry::{NodeAnswer, NodeCalls, NodeProgress},
+        captures::ActiveCaptures,
+        copy_sessions::Sessions,
+        job_locks::JobLocks,
+        transfers::Transfers,
+    },
     load::{Meter, Simulation},
     network::configure_site_script,
-    os::{OsError, Oses},
-    os_sources::OsSources,
+    node::{console_sessions::ConsoleSessions, faults::Faults},
+    os::{OsError, Oses, sources::OsSources},
+    replica_server::{Serving, ServingError},
     restic::Workspace,
-    serving::{Serving, ServingError},
     share::{Heartbeats, ShareProbe},
-    storage::{DiskStores, ExportStore, StorageError, file_exports},
-    transfers::Transfers,
+    storage::{DiskStores, ExportStore, StorageError, file_exports, labels::Labels},
 };
 
 /// An error opening a node's backends.

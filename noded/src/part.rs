@@ -54,7 +54,7 @@ pub const GUESTS: PartOpener = PartOpener {
                 let node = Arc::downgrade(&node);
                 heartbeats.write(&config.name, move || Some(node.upgrade()?.runs_shared_disks()))?;
             }
-            Task::optional("volume-sweep").spawn(crate::volume_calls::sweep(Arc::downgrade(&node)));
+            Task::optional("volume-sweep").spawn(crate::node::volume_calls::sweep(Arc::downgrade(&node)));
             let node: Arc<dyn NodePart> = node;
             Ok(node)
         })

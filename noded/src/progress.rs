@@ -13,7 +13,7 @@ use muster_proto::v1::{self, CopyKind};
 
 use crate::{
     cancel::{Cancel, Cancelled},
-    image::bytes_u64,
+    disk_data::image::bytes_u64,
 };
 
 /// The progress of a call.

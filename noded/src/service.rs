@@ -1,5 +1,6 @@
 //! The gRPC service of the backends: journaled calls, and images as streams.
 
+mod console;
 mod guest_queries;
 mod host_shutdown;
 mod labels;
@@ -29,24 +30,22 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
     backup::streams::Reader,
-    call_registry::{NodeAnswer, NodeProgress},
     calls,
     cancel::{Cancel, ENDED},
-    console,
-    console_sessions::Device,
     copying::{
         end_sessions,
         endpoint::{Image, image_status},
         relay,
     },
-    faults,
-    job_locks::JobLock,
-    label_calls::with_labels,
-    node::Node,
+    jobs::{
+        call_registry::{NodeAnswer, NodeProgress},
+        job_locks::JobLock,
+        transfers::Transfer,
+    },
+    node::{Node, console_sessions::Device, faults, label_calls::with_labels},
     os::OsReport,
     progress::Progress,
     storage::{PoolSet, Task},
-    transfers::Transfer,
 };
 
 pub(crate) use self::{host_shutdown::HostShutdownGrpc, transfer::TransferGrpc};

@@ -71,7 +71,7 @@ impl Subcommands for GuestCommand {
 /// Counts the running QEMU guests, without a daemon.
 fn running_guests(config: &Config) -> u32 {
     let folders = std::fs::read_dir(config.node_dir().join("qemu")).into_iter().flatten().flatten();
-    let running = folders.filter(|folder| crate::process::find(&folder.path().join("pid")).is_some());
+    let running = folders.filter(|folder| crate::system::process::find(&folder.path().join("pid")).is_some());
     running.count().try_into().unwrap_or(u32::MAX)
 }
 

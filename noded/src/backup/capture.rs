@@ -11,12 +11,11 @@ use super::{CountingSink, Result, changes::Source, view::View};
 use crate::{
     backup::BackupError,
     cancel::Cancel,
-    captures::Capture,
+    disk_data::sparse::SparseFile,
     hypervisor::CaptureRequest,
+    jobs::{captures::Capture, transfers::Transfer},
     node::Node,
-    sparse::SparseFile,
     storage::{DiskAddress, MIB},
-    transfers::Transfer,
 };
 
 const WATCH_PERIOD: Duration = Duration::from_millis(100);

@@ -15,9 +15,9 @@ use super::{
 };
 use crate::{
     cancel::Cancel,
-    image::bytes_u64,
-    page_cache::{self, CACHED_BYTES_MAX},
+    disk_data::image::bytes_u64,
     storage::MIB,
+    system::page_cache::{self, CACHED_BYTES_MAX},
 };
 
 /// Leaves room for generations whose pruning is overdue, and ends a cycle.

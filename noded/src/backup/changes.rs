@@ -18,9 +18,11 @@ use super::{
 use crate::{
     backup::BackupError,
     cancel::Cancel,
-    image::{CHUNK_BYTES_MAX, bytes_u64, read_data_from},
-    nbd_client::Extent,
-    sparse::SparseFile,
+    disk_data::{
+        image::{CHUNK_BYTES_MAX, bytes_u64, read_data_from},
+        sparse::SparseFile,
+    },
+    nbd::client::Extent,
 };
 
 /// The short form of a chunk of zeros.
@@ -107,7 +109,7 @@ fn compare(first: u64, data: &[u8], baseline: Option<&File>, sink: CountingSink<
         baseline
             .map_or(Ok(()), |file| file.read_exact_at(&mut before, chunk * CHECKSUM_BYTES))
             .map_err(BackupError::Read)?;
-        let changed = match (before == OF_ZEROS, crate::image::is_zero(data)) {
+        let changed = match (before == OF_ZEROS, crate::disk_data::image::is_zero(data)) {
             (true, true) => &[],
             (false, true) => ZEROS,
             (false, false) if checksum(data) == before => &[],

@@ -13,7 +13,7 @@ use muster_core::{model::backup::manifest, names::GenerationName, node_access::F
 use muster_host::{FileLock, MODE_PRIVATE, failed, remove_file};
 
 use super::{Result, error::damaged};
-use crate::{backup::BackupError, host_files, storage::Space};
+use crate::{backup::BackupError, storage::Space, system::host_files};
 
 pub(super) const IMAGE: &str = "qcow2";
 pub(super) const SUMS: &str = "sums";
@@ -97,7 +97,7 @@ impl Directory {
 
     pub(super) fn text(&self, name: &str) -> Result<String> {
         let ((file, path), mut bytes) = (self.open(name)?, Vec::new());
-        file.take(crate::image::bytes_u64(manifest::BYTES_MAX) + 1)
+        file.take(crate::disk_data::image::bytes_u64(manifest::BYTES_MAX) + 1)
             .read_to_end(&mut bytes)
             .map_err(failed("read", &path))?;
         String::from_utf8(bytes)

@@ -11,8 +11,7 @@ use muster_host::FileError;
 use crate::{
     cancel::{Cancel, Cancelled, ENDED},
     hypervisor::HypervisorError,
-    image_writer::ImageError,
-    storage::StorageError,
+    storage::{StorageError, image_writer::ImageError},
 };
 
 #[derive(Debug, thiserror::Error)]

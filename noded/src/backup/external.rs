@@ -24,8 +24,10 @@ use super::{
 };
 use crate::{
     backup::BackupError,
-    image::{bytes_u64, is_zero},
-    sparse::{self, SparseFile},
+    disk_data::{
+        image::{bytes_u64, is_zero},
+        sparse::{self, SparseFile},
+    },
     storage::{
         EXPORT_MANIFEST, MIB,
         checksums::{self, CHECKSUMS, Hashing, Method},

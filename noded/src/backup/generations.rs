@@ -19,7 +19,9 @@ use super::{
     error::{check_cancel, damaged},
     prune,
 };
-use crate::{backup::BackupError, cancel::Cancel, progress::Progress, sha256::Sha256, storage::Task};
+use crate::{
+    backup::BackupError, cancel::Cancel, disk_data::sha256::Sha256, progress::Progress, storage::Task,
+};
 
 /// The extension of the manifest's checksum, in the format of `sha256sum`.
 const MANIFEST_SUM: &str = "sha256";

@@ -21,8 +21,7 @@ use super::{
 };
 use crate::{
     cancel::Cancel,
-    image::is_zero,
-    sparse::SparseFile,
+    disk_data::{image::is_zero, sparse::SparseFile},
     storage::{EXPORT_MANIFEST, file_uuid, names},
 };
 

@@ -13,7 +13,7 @@ use super::{
     directory::{Directory, IMAGE},
     error::{damaged, read_failed},
 };
-use crate::{image::bytes_u64, storage::MIB};
+use crate::{disk_data::image::bytes_u64, storage::MIB};
 
 /// The number of chunks that one L2 table maps.
 pub(super) const WINDOW: u64 = CHUNK / 8;

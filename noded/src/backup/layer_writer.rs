@@ -19,8 +19,8 @@ use super::{
     },
 };
 use crate::{
-    page_cache::{self, WriteBehind},
     storage::Space,
+    system::page_cache::{self, WriteBehind},
 };
 
 /// The number of clusters that a refcount block counts. Each block has the same position among its clusters.

@@ -181,7 +181,7 @@ fn copy_chunks(from: &Layer, to: &mut LayerWriter, proceed: Proceed<'_>) -> Resu
             let read = data_of(entry).map(|offset| from.read(offset, &mut data)).transpose()?;
             to.put(chunk, read.map(|()| &data[..]))?;
         }
-        crate::page_cache::evict_all(&from.file);
+        crate::system::page_cache::evict_all(&from.file);
     }
     Ok(())
 }

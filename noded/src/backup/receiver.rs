@@ -12,7 +12,7 @@ use super::{
     layer_writer::LayerWriter,
     sums::{OF_ZEROS, SumsWriter, checksum},
 };
-use crate::{backup::BackupError, image::bytes_u64};
+use crate::{backup::BackupError, disk_data::image::bytes_u64};
 
 #[derive(Debug)]
 pub(crate) struct Receiver {

@@ -19,10 +19,12 @@ use super::{
 use crate::{
     backup::BackupError,
     hypervisor::{CaptureRequest, HypervisorError},
-    image_writer::{ImageWriter, Target},
     node::Node,
     progress::Meter,
-    storage::{FileDisks, MIB, Task, Volume},
+    storage::{
+        FileDisks, MIB, Task, Volume,
+        image_writer::{ImageWriter, Target},
+    },
 };
 
 /// The handles of a [`VolumeCopy`].

@@ -15,12 +15,16 @@ use super::{
 use crate::{
     backup::BackupError,
     cancel::Cancel,
-    copy_sessions::Flushed,
-    image::is_zero,
-    image_writer::{ImageWriter, Target},
+    disk_data::{
+        image::is_zero,
+        sparse::{self, SparseFile},
+    },
+    jobs::copy_sessions::Flushed,
     node::Node,
-    sparse::{self, SparseFile},
-    storage::MIB,
+    storage::{
+        MIB,
+        image_writer::{ImageWriter, Target},
+    },
 };
 
 /// Passes on an image from an offset on, which a [`Writer`] has flushed.

@@ -16,7 +16,7 @@ use super::{
     directory::{Directory, SUMS},
     error::{damaged, read_failed},
 };
-use crate::{
+use crate::disk_data::{
     image::{bytes_u64, is_zero},
     sha256::Sha256,
     sparse,

@@ -30,7 +30,7 @@ use super::{
 use crate::{
     backup::BackupError,
     cancel::Cancel,
-    sparse::SparseFile,
+    disk_data::sparse::SparseFile,
     storage::{MIB, Task},
 };
 

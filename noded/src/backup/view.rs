@@ -10,10 +10,9 @@ use rustix::fs::SeekFrom;
 
 use super::CHUNK_LEN;
 use crate::{
+    disk_data::{image::seek, sparse::SparseFile},
     hypervisor::CapturedDisk,
-    image::seek,
-    nbd_client::{Extent, NbdClient},
-    sparse::SparseFile,
+    nbd::client::{Extent, NbdClient},
 };
 
 #[derive(Debug)]

@@ -11,9 +11,8 @@ use super::{done, explain_share, mirroring, pools};
 use crate::{
     cancel::Cancel,
     hypervisor::{Destination, HypervisorError, LiveMigration, Receiver, Source, StartRequest},
-    node::Node,
+    node::{Node, volume_calls},
     storage::Task,
-    volume_calls,
 };
 
 pub(super) fn perform(

@@ -7,7 +7,7 @@ use muster_proto::v1::pull_event::Event;
 use tokio::{sync::watch, task::spawn_blocking, time::timeout};
 use tonic::Status;
 
-use crate::{node::Node, transfers::Transfer};
+use crate::{jobs::transfers::Transfer, node::Node};
 
 /// A thread notices a cancellation at once, but may be waiting for its disk.
 const STOP_LIMIT: Duration = Duration::from_secs(120);

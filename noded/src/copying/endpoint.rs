@@ -15,11 +15,13 @@ use crate::{
     },
     calls::uuid,
     cancel::Cancel,
-    copy_sessions::Flushed,
-    image_writer::{ImageError, ImageWriter, Target},
+    disk_data::sparse::SparseFile,
+    jobs::copy_sessions::Flushed,
     node::Node,
-    sparse::SparseFile,
-    storage::{ImageName, Lease, PoolSet, StorageError},
+    storage::{
+        ImageName, Lease, PoolSet, StorageError,
+        image_writer::{ImageError, ImageWriter, Target},
+    },
 };
 
 pub(crate) enum Image {

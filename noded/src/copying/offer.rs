@@ -23,11 +23,10 @@ use super::{
 use crate::{
     backup::{BackupError, streams::Reader},
     cancel::{Cancel, ENDED},
-    copy_sessions::Session,
-    image::bytes_u64,
+    disk_data::image::bytes_u64,
+    jobs::{copy_sessions::Session, transfers::Transfer},
     node::Node,
     progress::REPORT_PERIOD,
-    transfers::Transfer,
 };
 
 /// The time that the peer has to connect.

@@ -27,10 +27,12 @@ use super::{
 use crate::{
     backup::BackupError,
     cancel::{Cancel, ENDED},
-    copy_sessions::{Attempt, Session},
+    jobs::{
+        copy_sessions::{Attempt, Session},
+        transfers::Transfer,
+    },
     node::Node,
     storage::MIB,
-    transfers::Transfer,
 };
 
 /// The place from which an image is read.

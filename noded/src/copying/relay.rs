@@ -4,7 +4,7 @@ use std::{ops::ControlFlow, time::Instant};
 
 use crate::{
     backup::{BackupError, streams::Reader},
-    image::{CHUNK_BYTES_MAX, bytes_u64},
+    disk_data::image::{CHUNK_BYTES_MAX, bytes_u64},
     progress::REPORT_PERIOD,
 };
 

@@ -14,8 +14,8 @@ use super::{
 use crate::{
     backup::streams::Writer,
     cancel::Cancel,
-    copy_sessions::Checkpoint,
-    image::bytes_u64,
+    disk_data::image::bytes_u64,
+    jobs::copy_sessions::Checkpoint,
     node::Node,
     progress::{REPORT_PERIOD, counts},
 };

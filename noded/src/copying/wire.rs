@@ -12,7 +12,7 @@ use std::io::{self, Read, Write};
 
 use uuid::Uuid;
 
-use crate::image::{CHUNK_BYTES_MAX, bytes_u64};
+use crate::disk_data::image::{CHUNK_BYTES_MAX, bytes_u64};
 
 pub(super) const SECRET_BYTES: usize = 32;
 const WAIT: u8 = 1;

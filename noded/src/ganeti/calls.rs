@@ -3,7 +3,11 @@
 use muster_core::{calls::GanetiCall, hypervisor::HypervisorKind, spec::GuestSpec};
 
 use super::{Done, commands::Commands, volumes};
-use crate::{hypervisor::StartRequest, node::Node, storage::Task, volume_calls::record_clients};
+use crate::{
+    hypervisor::StartRequest,
+    node::{Node, volume_calls::record_clients},
+    storage::Task,
+};
 
 /// Returns warnings. Blocks.
 pub(crate) fn perform(call: &GanetiCall, on: &Node, task: Task<'_>) -> Done<Vec<String>> {

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, fs::File, sync::Arc};
 use uuid::Uuid;
 
 use super::HypervisorError;
-pub use crate::image::CAPTURE_GRANULARITY;
-use crate::{nbd_client::NbdExport, storage::StorageError};
+pub use crate::disk_data::image::CAPTURE_GRANULARITY;
+use crate::{nbd::client::NbdExport, storage::StorageError};
 
 pub struct CaptureRequest<'a> {
     pub instance: Uuid,

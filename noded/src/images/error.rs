@@ -6,7 +6,11 @@ use muster_core::text::size;
 use muster_host::{FileError, tar::TarError};
 
 use super::sandbox::Tool;
-use crate::{cancel::ENDED, guest_users::GuestUserError, image_writer::ImageError, storage::StorageError};
+use crate::{
+    cancel::ENDED,
+    guest_users::GuestUserError,
+    storage::{StorageError, image_writer::ImageError},
+};
 
 /// The reason why a file is not a usable image.
 #[derive(Debug, thiserror::Error)]

@@ -13,11 +13,12 @@ use super::{
     sandbox::{Runner, Sandbox, time_limit},
 };
 use crate::{
-    image::bytes_u64,
-    image_writer::{ImageWriter, Target},
+    disk_data::{image::bytes_u64, sparse::SparseFile},
     progress::Meter,
-    sparse::SparseFile,
-    storage::{DiskStores, MIB, Task, Volume},
+    storage::{
+        DiskStores, MIB, Task, Volume,
+        image_writer::{ImageWriter, Target},
+    },
 };
 
 /// Opens an image and disk 0 of a guest, on which it must fit.

@@ -15,7 +15,7 @@ use super::{
     format::HEAD_BYTES,
     store::PARTIAL,
 };
-use crate::image::{bytes_u64, data_runs};
+use crate::disk_data::image::{bytes_u64, data_runs};
 
 /// Unpacking leaves a twentieth of the file system to the guests' disks, and at most this.
 const RESERVE_BYTES_MAX: u64 = 1 << 30;

@@ -10,7 +10,7 @@ use super::{
     error::Refusal,
     zstd,
 };
-use crate::image::bytes_u64;
+use crate::disk_data::image::bytes_u64;
 
 pub(super) const MAGIC: &[u8] = b"QFI\xfb";
 

@@ -14,7 +14,10 @@ use super::{
     store::{ImageStore, check_digest, digest, finish_digest},
     unpack::{Unpacked, check_head, unpack},
 };
-use crate::{cancel::Cancel, image::bytes_u64, sha256::Sha256};
+use crate::{
+    cancel::Cancel,
+    disk_data::{image::bytes_u64, sha256::Sha256},
+};
 
 /// Bounds the time that one chunk takes to hash.
 const ZEROS_MAX: u64 = 1 << 30;

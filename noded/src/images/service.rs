@@ -24,8 +24,8 @@ use super::{
 };
 use crate::{
     cancel::Cancel,
+    jobs::transfers::{Transfer, Transfers},
     storage::file_uuid,
-    transfers::{Transfer, Transfers},
 };
 
 /// Longer than a client waits for a stalled download, so that its more precise error comes first.

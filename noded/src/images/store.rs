@@ -32,8 +32,8 @@ use super::{
 };
 use crate::{
     cancel::Cancel,
+    disk_data::sha256::Sha256,
     guest_users::GuestUsers,
-    sha256::Sha256,
     storage::{DiskStores, file_uuid, names},
 };
 

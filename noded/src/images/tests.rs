@@ -9,7 +9,7 @@ use super::{
     ImageFileError, Origin, Refusal, Sandbox, check_tables, identify,
     sandbox::{Invocation, Runner, Tool},
 };
-use crate::{cancel::Cancel, guest_users::GuestUsers, image::bytes_u64};
+use crate::{cancel::Cancel, disk_data::image::bytes_u64, guest_users::GuestUsers};
 
 /// Returns a qcow2 image with some data, converted with these options.
 fn qcow2(options: &str) -> Vec<u8> {

@@ -12,7 +12,7 @@ use muster_host::{Command, End, Exit, Leftovers, Limits};
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde::de::DeserializeOwned;
 
-use crate::program_log::tail;
+use crate::system::program_log::tail;
 
 /// Leaves a site's script time to update a firewall or to ask a server.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -12,6 +12,7 @@ mod os_toml;
 mod problem;
 mod script;
 mod secrets;
+pub(crate) mod sources;
 #[cfg(test)]
 mod tests;
 

@@ -12,7 +12,7 @@ use muster_host::{
 };
 
 use super::{OsError, Oses, interface::Scripts, secrets::Secrets};
-use crate::{cancel::Cancel, program_log};
+use crate::{cancel::Cancel, system::program_log};
 
 /// A script that writes more than this is taken to be in a loop.
 const LOG_BYTES_MAX: u64 = 64 * 1024 * 1024;

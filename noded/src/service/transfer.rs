@@ -21,9 +21,8 @@ use super::{image_fault, pools, task_status};
 use crate::{
     calls::uuid,
     copying::{self, Offer, Origin, Pull, endpoint::Image, wire::Secret},
-    faults,
-    node::Node,
-    transfers::Transfer,
+    jobs::transfers::Transfer,
+    node::{Node, faults},
 };
 
 /// The implementation of the transfer service.

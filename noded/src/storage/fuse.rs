@@ -17,7 +17,7 @@ use rustix::{
 use serde_json::{Value, json};
 
 use super::{StorageError, driver::Context, failed, tool::Tool};
-use crate::process;
+use crate::system::process;
 
 const PROGRAM: &str = "qemu-storage-daemon";
 /// The daemon has no write cache, so nothing is lost if it must be killed.

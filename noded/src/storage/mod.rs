@@ -10,6 +10,8 @@ mod ext;
 mod factory;
 mod file;
 mod fuse;
+pub(crate) mod image_writer;
+pub(crate) mod labels;
 mod lvm;
 mod rbd;
 mod report;

@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use super::{StorageError, driver::Context};
 use crate::{
     cancel::Cancel,
-    program_log::{last_lines_of, read_end},
+    system::program_log::{last_lines_of, read_end},
 };
 
 /// Room for a listing of 50,000 volumes.

@@ -23,7 +23,7 @@ use super::{
     driver::{Access, Context, DiskAddress, PoolDriver, Task},
     failed, fuse,
 };
-use crate::sparse::{self, SparseFile};
+use crate::disk_data::sparse::{self, SparseFile};
 
 pub(super) const FORMAT: JsonFormat = JsonFormat { version: 1 };
 /// The extension of the runtime file by which a driver says that it has zeroed a whole device. Attaching removes it.

@@ -11,7 +11,7 @@ use muster_core::{
     names::GenerationName,
     ops::{CheckInput, ImportSource, InstanceAdd, Op, examples},
 };
-use muster_noded::{nbd_client::NbdClient, read_backup_disk};
+use muster_noded::{nbd::client::NbdClient, read_backup_disk};
 use sha2::{Digest, Sha256};
 
 const CLUSTER: usize = 1 << 16;

@@ -94,7 +94,7 @@ pub(in crate::backup) fn read(
         restic.start(&["dump", "--no-lock", "--no-cache", snapshot.as_str(), &path], None, &tick)?;
     let unpacked = unpack(&mut run, length, expected, &mut |offset, data, read| {
         let (position, sink) = &mut *state.borrow_mut();
-        *position = offset + crate::image::bytes_u64(read);
+        *position = offset + crate::disk_data::image::bytes_u64(read);
         sink(offset, data, read)
     });
     // If restic has failed, its error explains the short archive.

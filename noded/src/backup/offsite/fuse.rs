@@ -21,7 +21,7 @@ use muster_host::{lock, make_private_dir};
 use super::segments::{self, Disk};
 use crate::{
     backup::{BackupError, Result},
-    image::bytes_u64,
+    disk_data::image::bytes_u64,
     restic::DISKS,
 };
 

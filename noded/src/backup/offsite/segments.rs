@@ -16,8 +16,7 @@ use crate::{
         sums::{Checksum, OF_ZEROS},
     },
     cancel::Cancel,
-    image::bytes_u64,
-    sha256::Sha256,
+    disk_data::{image::bytes_u64, sha256::Sha256},
 };
 
 const CHUNKS: u64 = 64;
@@ -104,7 +103,7 @@ impl Disk {
                 self.chain.read_chunk(chunk, &stored, data)?;
             }
         }
-        if (number * SEGMENT).is_multiple_of(crate::page_cache::CACHED_BYTES_MAX) {
+        if (number * SEGMENT).is_multiple_of(crate::system::page_cache::CACHED_BYTES_MAX) {
             self.chain.evict();
         }
         Ok(data)

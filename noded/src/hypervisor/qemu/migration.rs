@@ -43,8 +43,8 @@ use crate::{
     cancel::Cancel,
     guest_users::GuestUsers,
     hypervisor::{Destination, HypervisorError, LiveMigration, Receiver, Source, StartRequest},
-    program_log::tail,
     progress::ProgressFn,
+    system::program_log::tail,
 };
 
 pub(super) use self::receive::{receiver_output, resume};

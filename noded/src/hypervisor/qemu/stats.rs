@@ -22,8 +22,8 @@ use super::{
 use crate::{
     hypervisor::GuestStats,
     network::tap_name,
-    process,
     qmp::{QmpError, command},
+    system::process,
 };
 
 /// Half of the longest time between two state reports, so that each has new counters.

@@ -4,7 +4,7 @@ use muster_host::OpenFiles;
 
 use super::packing::{Compression, check_head};
 use crate::{
-    image::bytes_u64,
+    disk_data::image::bytes_u64,
     images::{
         error::{ImageFileError, Refusal},
         format::HEAD_BYTES,

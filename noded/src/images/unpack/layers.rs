@@ -10,7 +10,7 @@ use super::{
     packing::{DiskFormat, Packing},
 };
 use crate::{
-    image::read_data_from,
+    disk_data::image::read_data_from,
     images::{
         error::{ImageFileError, Refusal},
         partial::PartialFile,

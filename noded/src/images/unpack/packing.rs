@@ -4,7 +4,7 @@ use muster_host::tar;
 
 use super::{vdi, vhdx, vmdk};
 use crate::{
-    image::bytes_u64,
+    disk_data::image::bytes_u64,
     images::{
         bytes::{Bounded, ReadAt, has},
         error::Refusal,

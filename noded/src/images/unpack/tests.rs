@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::FileExt, process::Command};
 
 use super::{DiskFormat, Packing, check_head, find_disk};
 use crate::{
-    image::bytes_u64,
+    disk_data::image::bytes_u64,
     images::{Refusal, content_bytes_min},
 };
 

@@ -1,7 +1,7 @@
 //! Checks a VDI file, the format of VirtualBox.
 
 use crate::{
-    image::is_zero,
+    disk_data::image::is_zero,
     images::{
         bytes::{Bounded, SECTOR_BYTES, little_endian},
         error::Refusal,

@@ -11,7 +11,7 @@ use std::{
 use muster_host::hex_of;
 
 use super::super::{ImageName, MIB};
-use crate::{
+use crate::disk_data::{
     image::is_zero,
     sha256::Sha256,
     sparse::{Pieces, SparseFile},

@@ -19,7 +19,7 @@ use super::super::{
     file_uuid, names, sync_dir,
 };
 use crate::{
-    image,
+    disk_data::image,
     storage::{driver::Cloning, failed},
 };
 

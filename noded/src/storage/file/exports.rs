@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{
     cancel::Cancel,
+    disk_data::sparse::SparseFile,
     progress::{Meter, ProgressFn},
-    sparse::SparseFile,
     storage::{Task, failed},
 };
 

@@ -12,8 +12,8 @@ use crate::{
         HotplugError, HypervisorError,
         qemu::{argv, disk_key::DiskKey, guests::guest::Guest, host::disk_io},
     },
-    process,
     storage::{DiskAddress, DiskStores},
+    system::process,
 };
 
 /// The node's volumes, and the users to whom they are given.

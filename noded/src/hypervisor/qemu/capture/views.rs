@@ -29,7 +29,7 @@ use crate::{
             state::files::{file_error, gone},
         },
     },
-    nbd_client::NbdExport,
+    nbd::client::NbdExport,
     qmp::{
         Qmp,
         command::{self, Bitmap},

@@ -11,7 +11,6 @@ use muster_host::OpenFiles;
 
 use crate::{
     guest_users::GuestUsers,
-    host_files,
     hypervisor::{
         Boot, HypervisorError, StartRequest,
         qemu::{
@@ -19,6 +18,7 @@ use crate::{
             state::files::{GuestFiles, file_error},
         },
     },
+    system::host_files,
 };
 
 /// Opens the kernel that a guest boots, if any, and returns it with the paths under which QEMU finds its files.

@@ -18,9 +18,9 @@ use crate::{
         HypervisorError,
         qemu::guests::guest::{Guest, ask},
     },
-    process,
     qmp::{Qmp, command},
     storage::names,
+    system::process,
 };
 
 /// Applies a mask. As in Ganeti, a single set confines the whole process, and several confine only the vCPUs.

@@ -20,12 +20,12 @@ use uuid::Uuid;
 
 use crate::{
     guest_users::GuestUserError,
-    host_files,
     hypervisor::{
         HypervisorError,
         qemu::{argv::screen::VncPort, state::files::GuestFiles},
     },
     network,
+    system::host_files,
 };
 
 /// The range from which Ganeti takes VNC ports, which sites' firewalls know.

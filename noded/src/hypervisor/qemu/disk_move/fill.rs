@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::{
+    disk_data::sparse::{SparseFile, push_merged},
     hypervisor::{
         CAPTURE_GRANULARITY, HypervisorError,
         qemu::{
@@ -20,7 +21,6 @@ use crate::{
     },
     progress::{Meter, REPORT_PERIOD, copied_data},
     qmp::{Qmp, command},
-    sparse::{SparseFile, push_merged},
     storage::{DiskAddress, StorageError, Task, Volume},
 };
 

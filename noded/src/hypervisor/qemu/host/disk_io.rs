@@ -13,9 +13,9 @@ use super::probe::PROGRAM;
 use crate::{
     guest_users::GuestUsers,
     hypervisor::qemu::state::files::GuestFiles,
-    process,
-    serving::io_probe::{self, QemuProgram},
+    replica_server::io_probe::{self, QemuProgram},
     storage::{DiskAddress, MIB},
+    system::process,
 };
 
 /// QEMU without a machine, in the sandbox of a guest.

@@ -48,9 +48,11 @@ use crate::{
         },
     },
     network::{self, Routing},
-    process,
-    program_log::{self, tail},
     qmp::reply::VmStatus,
+    system::{
+        process,
+        program_log::{self, tail},
+    },
 };
 
 /// The longest path of a socket: what its address has room for, without the NUL at the end.

@@ -28,9 +28,9 @@ use crate::{
             record::{Ended, Record},
         },
     },
-    process,
     qmp::{Qmp, QmpError, command},
     storage::file_uuid,
+    system::process,
 };
 
 const PORTS: u8 = 4;

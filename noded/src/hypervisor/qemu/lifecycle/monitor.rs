@@ -37,8 +37,8 @@ use crate::{
             run_state,
         },
     },
-    process,
     qmp::{Event, Qmp, QmpError, command, reply::VmStatus},
+    system::process,
 };
 
 /// Between two tries to connect to a QEMU that lives and does not answer.

@@ -15,8 +15,8 @@ use crate::{
             io_retry,
         },
     },
-    process,
     qmp::{command, reply::VmStatus},
+    system::process,
 };
 
 /// How long the mirrors of a guest that is stopped by force may take to end: long enough for a peer that hangs to be cut off.

@@ -27,12 +27,12 @@ use crate::{
         },
     },
     network::check_mtus,
-    program_log::{last_lines, tail},
     qmp::{
         Qmp, command,
         objects::{self, End},
         reply::VmStatus,
     },
+    system::program_log::{last_lines, tail},
 };
 
 /// A guest that is to be resumed may still be on its way for so long: its source has sent everything by then.

@@ -12,7 +12,7 @@ use rustix::{
 };
 use socket2::{SockFilter, Socket};
 
-use crate::process;
+use crate::system::process;
 
 /// How long the kernel retransmits; its default is 15 minutes.
 const RETRANSMIT_LIMIT: Duration = Duration::from_secs(24 * 3600);

@@ -23,8 +23,8 @@ use crate::{
         guests::guest::{Guest, State},
         state::replicas::{CopyRecord, GuestMirrors},
     },
-    nbd_handshake::probe,
-    process,
+    nbd::handshake::probe,
+    system::process,
 };
 
 const PROBE_PERIOD: Duration = Duration::from_secs(1);

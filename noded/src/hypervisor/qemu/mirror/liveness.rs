@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::job::{self, Job, Names};
-use crate::{hypervisor::qemu::guests::guest::Guest, nbd_handshake::greeting, qmp::Qmp};
+use crate::{hypervisor::qemu::guests::guest::Guest, nbd::handshake::greeting, qmp::Qmp};
 
 /// How long the greeting alone is awaited.
 const GREETING_WAIT: Duration = Duration::from_millis(500);

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::{fill::Fill, job, watch::COPYING_HANG_LIMIT};
 use crate::{
-    checksums::{Comparison, Hasher},
+    disk_data::checksums::{Comparison, Hasher},
     hypervisor::{
         HypervisorError,
         qemu::{
@@ -20,7 +20,7 @@ use crate::{
             state::replicas::{GuestMirrors, Status, refused},
         },
     },
-    nbd_handshake::greets,
+    nbd::handshake::greets,
     qmp::{Qmp, command::Bitmap},
 };
 

@@ -14,7 +14,7 @@ use super::{
     resync::{Changes, Resync},
 };
 use crate::{
-    checksums::Hasher,
+    disk_data::checksums::Hasher,
     hypervisor::{
         HypervisorError, MirrorTarget,
         qemu::{
@@ -23,7 +23,7 @@ use crate::{
             state::replicas::{CopyRecord, Status, refused},
         },
     },
-    nbd_handshake::greets,
+    nbd::handshake::greets,
     progress::{ProgressFn, copied, copied_data},
     qmp::{Qmp, command, reply::VmStatus},
     storage::Volume,

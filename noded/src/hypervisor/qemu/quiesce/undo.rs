@@ -38,7 +38,7 @@ pub(super) async fn persist<F: Future<Output = Result<u64, Failure>>>(
 ) {
     let begun = Instant::now();
     while is_marked(files)
-        && crate::process::find(&files.pid).is_some()
+        && crate::system::process::find(&files.pid).is_some()
         && let Err(error) = attempt().await
     {
         if begun.elapsed() > RETRY_LIMIT {

@@ -3,7 +3,7 @@
 //! Each half of the volume starts with `MUSTRTPM`, the version and the state's length as little-endian `u32`, the state's
 //! SHA-256, and the state.
 
-use crate::sha256::Sha256;
+use crate::disk_data::sha256::Sha256;
 
 /// The distance between the copies. libtpms has less than 200 KiB of non-volatile memory.
 pub(super) const COPY_BYTES: usize = 512 * 1024;

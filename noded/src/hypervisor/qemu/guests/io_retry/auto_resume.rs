@@ -39,7 +39,7 @@ async fn keep_retrying(guest: &Guest, mut space: SpaceWatch) {
         let Some(cause) = guest.io_errors.wait_until(Option::is_some).await else { return };
         if cause.reason.contains(BLOCKLISTED) {
             tracing::warn!(guest = %guest.instance, "killing a guest that its storage has blocklisted");
-            if crate::process::kill(&guest.files.pid).is_ok() {
+            if crate::system::process::kill(&guest.files.pid).is_ok() {
                 return;
             }
         }

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use crate::image::bytes_u64;
+use crate::disk_data::image::bytes_u64;
 
 /// Below the time for which the receiver of an image waits.
 const REQUEST_LIMIT: Duration = Duration::from_secs(50);

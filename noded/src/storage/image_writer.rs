@@ -9,10 +9,12 @@ use rustix::{
 
 use crate::{
     cancel::ENDED,
-    image::{CHUNK_BYTES_MAX, bytes_u64, data_runs, is_zero},
-    page_cache::{self, WriteBehind},
-    sparse::SparseFile,
+    disk_data::{
+        image::{CHUNK_BYTES_MAX, bytes_u64, data_runs, is_zero},
+        sparse::SparseFile,
+    },
     storage::{MIB, Space, StorageError},
+    system::page_cache::{self, WriteBehind},
 };
 
 /// The most that is cleared between two chances to cancel.
@@ -174,7 +176,7 @@ mod tests {
     use std::{fs::File, ops::ControlFlow, os::unix::fs::MetadataExt};
 
     use super::*;
-    use crate::image::read_data_from;
+    use crate::disk_data::image::read_data_from;
 
     fn start(file: File, kind: Target, length: u64) -> Result<ImageWriter, ImageError> {
         ImageWriter::begin(SparseFile::new(file), kind, length, &mut || true)

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use self::checkpoints::Checkpoints;
 pub(crate) use self::checkpoints::{Checkpoint, Flushed};
-use crate::{cancel::Cancel, transfers::Transfer};
+use crate::{cancel::Cancel, jobs::transfers::Transfer};
 
 /// A handle of a session's thread.
 #[derive(Debug, Clone, Default)]

@@ -21,10 +21,12 @@ use super::{
 };
 use crate::{
     guest_users::{GuestProgram, listen},
-    process,
-    program_log::{self, tail},
     qmp::Qmp,
     storage::DiskAddress,
+    system::{
+        process,
+        program_log::{self, tail},
+    },
 };
 
 pub(super) const PROGRAM: &str = "qemu-storage-daemon";

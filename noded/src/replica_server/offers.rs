@@ -8,7 +8,7 @@ use muster_proto::transport::DataPeer;
 use uuid::Uuid;
 
 use super::{Serving, ServingError};
-use crate::checksums::{self, Hasher};
+use crate::disk_data::checksums::{self, Hasher};
 
 /// The directory of the tokens, beside that of the servers.
 pub(super) const LINEAGES: &str = "lineages";

@@ -11,8 +11,8 @@ use std::{
 use rustix::fs::{SeekFrom, major, minor};
 
 use crate::{
-    image::{CHUNK_BYTES_MAX, bytes_u64, is_zero, seek},
-    page_cache::{self, CACHED_BYTES_MAX},
+    disk_data::image::{CHUNK_BYTES_MAX, bytes_u64, is_zero, seek},
+    system::page_cache::{self, CACHED_BYTES_MAX},
 };
 
 /// The most extents that are counted for an estimate; two system calls each.

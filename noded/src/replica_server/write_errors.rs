@@ -17,7 +17,7 @@ use muster_host::{OpenFiles, lock};
 use uuid::Uuid;
 
 use super::{Record, Serving, ServingError, read, write};
-use crate::process;
+use crate::system::process;
 
 /// A log without failures is far shorter. It fits into its first block, so a full file system loses nothing.
 const LOG_BYTES_MAX: u64 = 4096;

@@ -35,9 +35,9 @@ use uuid::Uuid;
 use self::launch::Backing;
 use crate::{
     guest_users::{GuestUserError, GuestUsers},
-    process, program_log,
     qmp::{Qmp, command},
     storage::{DiskStores, StorageError, file_uuid, names},
+    system::{process, program_log},
 };
 
 const RECORD_FORMAT: JsonFormat = JsonFormat { version: 1 };

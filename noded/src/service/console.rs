@@ -27,8 +27,10 @@ use uuid::Uuid;
 
 use crate::{
     calls::uuid,
-    console_sessions::{ConsoleSession, Device},
-    node::Node,
+    node::{
+        Node,
+        console_sessions::{ConsoleSession, Device},
+    },
 };
 
 /// Who opens a console says within this which one.

@@ -7,7 +7,7 @@ use std::{net::SocketAddr, path::Path};
 
 use super::argv::EXPORT_ID;
 use crate::{
-    nbd_handshake::greets,
+    nbd::handshake::greets,
     qmp::{Qmp, command},
 };
 

@@ -22,10 +22,12 @@ use tokio::{
 };
 
 use crate::{
-    image::{CAPTURE_GRANULARITY, is_zero},
-    page_cache,
-    sha256::Sha256,
-    sparse::{SparseFile, push_merged},
+    disk_data::{
+        image::{CAPTURE_GRANULARITY, is_zero},
+        sha256::Sha256,
+        sparse::{SparseFile, push_merged},
+    },
+    system::page_cache,
 };
 
 const BLOCK_BYTES: usize = 1 << 20;

@@ -1,0 +1,6 @@
+//! Finds, reads and hashes the data of sparse disks.
+
+pub(crate) mod checksums;
+pub(crate) mod image;
+pub(crate) mod sha256;
+pub(crate) mod sparse;
