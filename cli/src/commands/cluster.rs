@@ -21,8 +21,8 @@ use serde_json::json;
 use tonic::Response;
 
 use super::{
-    audit, backup_store, client_cert, cloud_init, health, maintenance, master_failover, node_command, notify,
-    oidc,
+    audit, client_cert, cloud_init, config_backup, health, maintenance, master_failover, node_command,
+    notify, oidc,
     operation::{self, OperationBatch},
     placement, reconcile, tags, verify, warn_if_given, watcher,
 };
@@ -71,9 +71,9 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
         ClusterVerb::Roll(flags) => maintenance::roll(connection, flags).await,
         ClusterVerb::Reconcile(flags) => reconcile::run(&Master::connect(connection).await?, flags).await,
         ClusterVerb::Watcher(verb) => watcher::run(&Master::connect(connection).await?, verb).await,
-        ClusterVerb::Backup(flags) => backup_store::run(&Master::connect(connection).await?, &flags).await,
+        ClusterVerb::Backup(flags) => config_backup::run(&Master::connect(connection).await?, &flags).await,
         ClusterVerb::ExportKeys(flags) => {
-            backup_store::export_keys(&Master::connect(connection).await?, &flags).await
+            config_backup::export_keys(&Master::connect(connection).await?, &flags).await
         }
         ClusterVerb::ClientCert(verb) => client_cert::run(connection, verb).await,
         ClusterVerb::Oidc(verb) => oidc::run(connection, verb).await,

@@ -3,11 +3,11 @@
 mod activate;
 mod audit;
 mod backup;
-mod backup_store;
 mod batch_create;
 mod client_cert;
 mod cloud_init;
 mod cluster;
+mod config_backup;
 mod confirm;
 mod console;
 mod deferred;
