@@ -7,7 +7,7 @@ cd "$(dirname "$0")/../.."
 group=$1 rows=$2
 junit=${CARGO_TARGET_DIR:-target}/nextest/${NEXTEST_PROFILE:-default}/junit.xml
 replay="MUSTER_SEED=$MUSTER_SEED deploy/test.sh ${MUSTER_TEST_LONG:+--full-counts }$group"
-# Tests add to that file too (tests/it/tools.rs), unless they are to fail.
+# Tests add to that file too (tests/it/harness/tools.rs), unless they are to fail.
 [ "${MUSTER_NOT_RUN-}" = fail ] || export MUSTER_NOT_RUN=$rows.not-run
 status=0
 

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Output, run};
+use crate::harness::cluster::{Cluster, Output, run};
 
 pub(crate) fn json_of(output: &Output) -> Value {
     serde_json::from_str(&output.stdout).unwrap()

@@ -3,10 +3,12 @@
 use std::{fs, path::PathBuf};
 
 use crate::{
-    ask,
-    cluster::{Cluster, run, wait_for},
+    harness::{
+        ask,
+        cluster::{Cluster, run, wait_for},
+        tools::lives,
+    },
     python::tests_dir,
-    tools::lives,
     web::{checked_metrics, serve},
 };
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     as_typed::json_of,
-    cluster::{Cluster, devcluster_program, run},
+    harness::cluster::{Cluster, devcluster_program, run},
 };
 
 /// A cluster with the instance a1 in a network, exported to node2.

@@ -5,7 +5,7 @@ use std::{fs, process::Command};
 use muster_core::refusal::Reason;
 
 use crate::{
-    cluster::devcluster_program,
+    harness::cluster::devcluster_program,
     python::{python, tests_dir},
 };
 

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use muster_proto::v1::{Job, script_outcome::Kind};
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, run, wait_for, wait_until},
     guests::{booted, cluster, folder, in_sync, named_cluster},
     tools::not_run,

@@ -5,7 +5,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 /// Changes one field of a record of a node's daemon, which is down meanwhile.
 pub(crate) fn rewrite(cluster: &Cluster, node: u32, file: &str, field: &str, value: u64) {

@@ -4,9 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::cluster::{Cluster, devcluster_program, run, start, wait_for};
-use crate::dumps::dump_body;
-use crate::tools::lives;
+use crate::harness::{
+    cluster::{Cluster, devcluster_program, run, start, wait_for},
+    dumps::dump_body,
+    tools::lives,
+};
 
 #[test]
 fn the_env_file_makes_gnt_work_in_a_shell() {

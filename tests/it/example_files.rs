@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 use tempfile::TempDir;
 
-use crate::cluster::{Output, run};
+use crate::harness::cluster::{Output, run};
 
 const SHELLS: [&str; 2] = ["/bin/sh", "/bin/bash"];
 const WINDOW: &str = "instance-remove-pre.d/20-maintenance-window";

@@ -7,8 +7,10 @@ use std::process::Command;
 use muster_proto::v1::JobStatus;
 use serde_json::json;
 
-use crate::cluster::{Cluster, Output, run, wait_for};
-use crate::web::{pages, serve};
+use crate::{
+    harness::cluster::{Cluster, Output, run, wait_for},
+    web::{pages, serve},
+};
 
 pub(crate) fn install(hooks: &Path) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples/hooks/install.sh");

@@ -10,8 +10,10 @@ use muster_proto::v1::job_service_client::JobServiceClient;
 use muster_proto::v1::operation_service_client::OperationServiceClient;
 use muster_tests::rpc;
 
-use crate::ask::is_ended;
-use crate::cluster::{Cluster, devcluster_program, run, wait_for};
+use crate::harness::{
+    ask::is_ended,
+    cluster::{Cluster, devcluster_program, run, wait_for},
+};
 
 /// The names, one a line; a word after the name is its description.
 fn names() -> Vec<String> {

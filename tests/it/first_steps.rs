@@ -4,7 +4,7 @@ use std::{fs, process::Command};
 
 use muster_core::cloud_init::SshKey;
 
-use crate::cluster::{Cluster, Output, start};
+use crate::harness::cluster::{Cluster, Output, start};
 
 fn fields(cluster: &Cluster, fields: &str, name: &str) -> String {
     cluster

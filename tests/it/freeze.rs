@@ -3,8 +3,10 @@
 use std::fs;
 use std::process::Command;
 
-use crate::ask::warnings;
-use crate::cluster::{Cluster, run, wait_for};
+use crate::harness::{
+    ask::warnings,
+    cluster::{Cluster, run, wait_for},
+};
 
 /// A freeze, in seconds, that the daemon notices and the master waits for: it gives a call up after 8 s at the soonest.
 const SHORT_S: u32 = 6;

@@ -3,7 +3,7 @@
 use muster_proto::v1;
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 fn value(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&cluster.ok(line).stdout).unwrap_or_else(|why| panic!("{line}: {why}"))

@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::cluster::{Cluster, devcluster_program, start, wait_for};
+use crate::harness::cluster::{Cluster, devcluster_program, start, wait_for};
 
 /// Tells of its run in a line.
 fn told(cluster: &Cluster) -> String {

@@ -2,7 +2,7 @@
 
 use std::{fs, ops::Range, os::unix::fs::PermissionsExt, path::Path};
 
-use crate::cluster::{Cluster, Output};
+use crate::harness::cluster::{Cluster, Output};
 
 /// Allows a1, because the value that it compares ends with a carriage return.
 const GUARD: &str =

@@ -8,8 +8,10 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, run, wait_for};
-use crate::dumps::{DUMP, Dump, dump_body};
+use crate::harness::{
+    cluster::{Cluster, run, wait_for},
+    dumps::{DUMP, Dump, dump_body},
+};
 
 const START_PRE: &str = "instance-start-pre.d";
 const START_POST: &str = "instance-start-post.d";

@@ -12,8 +12,10 @@ use muster_core::{
 };
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, wait_for};
-use crate::dumps::{DUMP, Dump};
+use crate::harness::{
+    cluster::{Cluster, wait_for},
+    dumps::{DUMP, Dump},
+};
 
 /// Stands for the job's number.
 const JOB_ID: &str = "<the job's number>";
@@ -338,7 +340,7 @@ fn a_reader_may_ask() {
     let master = format!("{}:1810", cluster.address(1));
     command.env("MUSTER_MASTER", master).env("MUSTER_CERT", certs.join("eye.pem"));
     command.env("MUSTER_KEY", certs.join("eye.key")).env("MUSTER_CA", certs.join("ca.pem"));
-    let output = crate::cluster::run(command).exits(0);
+    let output = crate::harness::cluster::run(command).exits(0);
     let explained: Value = serde_json::from_str(&output.stdout).unwrap();
     assert_eq!(explained["phases"][0]["nodes"][0]["env"]["GANETI_JOB_USER"], "eye");
 }
@@ -372,14 +374,14 @@ fn a_node_without_a_master_lints_as_the_cluster_has_it() {
 }
 
 /// `gnt-hooks` without a master.
-fn hooks(args: &[&str]) -> crate::cluster::Output {
-    let program = crate::cluster::devcluster_program().with_file_name("gnt");
+fn hooks(args: &[&str]) -> crate::harness::cluster::Output {
+    let program = crate::harness::cluster::devcluster_program().with_file_name("gnt");
     let mut command = std::process::Command::new(program);
     command.arg("hooks").args(args).env("MUSTER_SOCKET", "/nonexistent/master.sock").env_remove("RUST_LOG");
-    crate::cluster::run(command)
+    crate::harness::cluster::run(command)
 }
 
-fn lint(dir: &Path) -> crate::cluster::Output {
+fn lint(dir: &Path) -> crate::harness::cluster::Output {
     hooks(&["lint", dir.to_str().unwrap()])
 }
 
@@ -446,7 +448,7 @@ fn the_example_hooks_of_this_repository_are_clean() {
         let hooks_dir = temp.path().join(version);
         let mut command = std::process::Command::new(&install);
         command.arg(&hooks_dir).arg(version);
-        crate::cluster::run(command).exits(0);
+        crate::harness::cluster::run(command).exits(0);
         let args = ["lint", "--hooks-version", version, hooks_dir.to_str().unwrap()];
         hooks(&args).exits(0).says(&["nothing found"]);
     }

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Output, wait_for};
+use crate::harness::cluster::{Cluster, Output, wait_for};
 
 /// Files in the large set.
 const FILES: usize = 500;

@@ -15,8 +15,10 @@ use muster_core::{
 use muster_tests::hook_reference::{Document, Said, Table, differences};
 
 use crate::{
-    cluster::{Cluster, devcluster_program, start, wait_for},
-    dumps::{DUMP, Dump, dump_body},
+    harness::{
+        cluster::{Cluster, devcluster_program, start, wait_for},
+        dumps::{DUMP, Dump, dump_body},
+    },
     tidy::hook_reference::documented,
 };
 

@@ -6,7 +6,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use crate::cluster::{Cluster, devcluster_program, run, start, wait_for};
+use crate::harness::cluster::{Cluster, devcluster_program, run, start, wait_for};
 
 /// The daemon as a process of its own; ended when the value goes away.
 struct Daemon(Child);

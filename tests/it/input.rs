@@ -9,7 +9,7 @@ use muster_proto::v1::operation::Operation;
 use muster_proto::v1::operation_service_client::OperationServiceClient;
 use muster_tests::rpc;
 
-use crate::cluster::{Cluster, Output, run, start};
+use crate::harness::cluster::{Cluster, Output, run, start};
 
 /// node1, node2, and web1 (file, with an address) on node2.
 fn cluster_with_web1() -> Cluster {

@@ -1,7 +1,9 @@
 //! What is done with instances beyond the operations that have hooks: reboot, rename, larger disks; and parameters of guests.
 
-use crate::cluster::{Cluster, wait_for};
-use crate::dumps::dump_body;
+use crate::harness::{
+    cluster::{Cluster, wait_for},
+    dumps::dump_body,
+};
 
 /// The sizes of a disk's files on all nodes, in MiB, by the node's directory.
 fn sizes(cluster: &Cluster, instance: &str) -> Vec<(String, u64)> {

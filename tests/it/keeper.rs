@@ -8,8 +8,10 @@ use std::path::Path;
 use muster_proto::v1;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::cluster::{Cluster, wait_for};
-use crate::tools::is_alive;
+use crate::harness::{
+    cluster::{Cluster, wait_for},
+    tools::is_alive,
+};
 
 const PRE: &str = "instance-modify-pre.d";
 const POST: &str = "instance-modify-post.d";

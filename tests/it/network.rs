@@ -8,7 +8,7 @@ mod wire;
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, run, wait_for},
     guests::{ask, booted, disk_file, isolated_cluster, pid, powerless_user, process_status},
     tools::not_run,
@@ -275,8 +275,8 @@ mod long {
 
     /// Waits for the first boot, which takes longer if the host is emulated.
     fn booted_slowly(cluster: &Cluster, name: &str) {
-        let is_up = || crate::guests::boots(cluster, 1, name) > 0;
-        crate::cluster::wait_until(std::time::Duration::from_secs(480), || {
+        let is_up = || crate::harness::guests::boots(cluster, 1, name) > 0;
+        crate::harness::cluster::wait_until(std::time::Duration::from_secs(480), || {
             std::thread::sleep(std::time::Duration::from_secs(5));
             is_up()
         });

@@ -9,7 +9,7 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Output, run, wait_for};
+use crate::harness::cluster::{Cluster, Output, run, wait_for};
 
 fn gnt(cluster: &Cluster, args: &[&str]) -> Output {
     run(cluster.gnt_command(args))

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 /// A host for a node's daemon to look at, which says that its system is of this version.
 fn host_says(cluster: &Cluster, node: u32, version: &str) {
@@ -31,7 +31,7 @@ fn looks_at_its_own_host(cluster: &Cluster, node: u32) {
 /// Names of the nodes that pass a filter.
 fn passing(cluster: &Cluster, filter: &str) -> String {
     let args = ["node", "list", "--no-headers", "-o", "name", "-F", filter];
-    let listed = crate::cluster::run(cluster.gnt_command(&args)).exits(0).stdout;
+    let listed = crate::harness::cluster::run(cluster.gnt_command(&args)).exits(0).stdout;
     listed.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -91,7 +91,7 @@ fn scripts_of_node_operations_see_them(cluster: &Cluster) {
     let seen = |name: &str| {
         let dumps = cluster.take_dumps();
         assert_eq!(dumps.len(), 2, "pre and post");
-        let value = |dump: &crate::dumps::Dump| dump.env[&format!("GANETI_{name}")].clone();
+        let value = |dump: &crate::harness::dumps::Dump| dump.env[&format!("GANETI_{name}")].clone();
         assert_eq!(value(&dumps[0]), value(&dumps[1]));
         (value(&dumps[0]), dumps[0].env["GANETI_NODE_OS_STRING"].clone())
     };

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 #[test]
 fn a_drained_node_takes_over_only_from_an_offline_one() {

@@ -5,7 +5,7 @@ use std::fs;
 
 use muster_proto::v1;
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     dumps::dump_body,
 };

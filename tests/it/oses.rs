@@ -4,7 +4,7 @@ use std::{fs, process::Command};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, run};
+use crate::harness::cluster::{Cluster, run};
 
 /// The body of a script that writes down what it was told.
 fn tell(cluster: &Cluster) -> String {
@@ -180,7 +180,7 @@ fn a_qcow2_image_is_converted_and_checked() {
 
 #[test]
 fn scripts_without_a_boot_loader_boot_the_kernel_of_os_toml() {
-    let cluster = crate::guests::cluster(1);
+    let cluster = crate::harness::guests::cluster(1);
     cluster.os(1, "rootfs", &tell(&cluster));
     let added = cluster.ok("instance add -t file -n node1 -s 16M -o rootfs --no-start web1");
     added.says(&["web1 will not boot", "kernel_path"]);
@@ -192,5 +192,5 @@ fn scripts_without_a_boot_loader_boot_the_kernel_of_os_toml() {
     fs::remove_file(cluster.os_dir(1, "rootfs").join("create")).unwrap();
     cluster.ok("os diagnose rootfs").says(&["broken"]);
     cluster.ok("instance start web1");
-    crate::guests::booted(&cluster, 1, "web1", 1);
+    crate::harness::guests::booted(&cluster, 1, "web1", 1);
 }

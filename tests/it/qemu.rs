@@ -2,7 +2,7 @@
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{
+use crate::harness::{
     cluster::wait_for,
     guests::{ask, booted, cluster, has_status, last_words, machines, pid, powerless_user, processes, said},
 };

@@ -11,9 +11,11 @@ use std::{
 use serde_json::Value;
 
 use crate::{
-    cluster::{Cluster, Output, run, start, wait_for},
     corpus,
-    tools::not_run,
+    harness::{
+        cluster::{Cluster, Output, run, start, wait_for},
+        tools::not_run,
+    },
 };
 
 /// Scripts are tried at the lowest priority: beside other tests they get next to nothing.

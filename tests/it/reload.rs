@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Command};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::cluster::{Cluster, Output, devcluster_program, run, wait_for};
+use crate::harness::cluster::{Cluster, Output, devcluster_program, run, wait_for};
 
 /// Runs `PROGRAM --reload PID`.
 pub(crate) fn request(program: &str, pid: &str) -> Output {

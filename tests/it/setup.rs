@@ -2,7 +2,7 @@
 
 use std::{fs, process::Command};
 
-use crate::cluster::{Cluster, Output, devcluster_program, run};
+use crate::harness::cluster::{Cluster, Output, devcluster_program, run};
 
 /// Runs a script beside a master and a node daemon that have no configured address, on a host whose interface has `addresses`.
 fn on_host(addresses: &str, script: &str) -> Output {

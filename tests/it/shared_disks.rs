@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::{ask, booted, boots, has_status, last_ack, machines, writes_past},
 };
@@ -89,7 +89,7 @@ fn a_node_that_does_not_see_them_says_so_before_anybody_is_asked() {
 
 #[test]
 fn a_guest_migrates_and_fails_over_on_the_disk_that_it_has() {
-    let cluster = crate::guests::cluster(2);
+    let cluster = crate::harness::guests::cluster(2);
     cluster.ok("instance add -t sharedfile -n node1 -s 16M -m 96M -o tiny web1");
     booted(&cluster, 1, "web1", 1);
     ask(&cluster, "web1", "record on\n", "ACK 3");
@@ -121,7 +121,7 @@ fn a_guest_migrates_and_fails_over_on_the_disk_that_it_has() {
     cluster.ok("instance failover -f -n node1 web1");
     booted(&cluster, 1, "web1", 1);
     writes_past(&cluster, 1, "web1", promised);
-    let (first, _) = crate::guests::acknowledged(&cluster, 1, "web1").unwrap();
+    let (first, _) = crate::harness::guests::acknowledged(&cluster, 1, "web1").unwrap();
     assert!(first > promised, "record {promised} was acknowledged, and it found {} only", first - 1);
     assert_eq!(shared(&cluster), disks);
     no_copies(&cluster, 2);

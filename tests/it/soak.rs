@@ -2,9 +2,10 @@
 
 use std::process::Command;
 
-use crate::cluster::devcluster_program;
-use crate::python::{python, tests_dir};
-use crate::tools::not_run;
+use crate::{
+    harness::{cluster::devcluster_program, tools::not_run},
+    python::{python, tests_dir},
+};
 
 /// Its first five rounds are of five different kinds.
 const FIXED_SEED: u64 = 47;

@@ -9,8 +9,10 @@ use std::process::Command;
 
 use muster_proto::v1;
 
-use crate::cluster::{Cluster, Output, devcluster_program, run, wait_for};
-use crate::small_disk::SmallDisk;
+use crate::harness::{
+    cluster::{Cluster, Output, devcluster_program, run, wait_for},
+    small_disk::SmallDisk,
+};
 
 /// What a master must serve after a start, or refuse to start. Without what moves by itself.
 #[derive(Debug, PartialEq, Eq)]

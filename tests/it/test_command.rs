@@ -8,10 +8,12 @@ use std::{
 };
 
 use crate::{
-    cluster::{Output, run},
-    node_programs::wrapper,
+    harness::{
+        cluster::{Output, run},
+        node_programs::wrapper,
+        tools::not_run,
+    },
     tidy::files::top,
-    tools::not_run,
 };
 
 const START_S: u64 = 1_800_000_000;

@@ -2,8 +2,10 @@
 
 use serde_json::Value;
 
-use crate::ask::warnings;
-use crate::cluster::{Cluster, devcluster_program, start, wait_for};
+use crate::harness::{
+    ask::warnings,
+    cluster::{Cluster, devcluster_program, start, wait_for},
+};
 
 /// A script that waits until the test lets it go on.
 fn gate(cluster: &Cluster) -> String {

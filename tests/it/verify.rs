@@ -6,9 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Output, wait_for};
-use crate::small_disk::SmallDisk;
-use crate::tools::not_run;
+use crate::harness::{
+    cluster::{Cluster, Output, wait_for},
+    small_disk::SmallDisk,
+    tools::not_run,
+};
 
 /// How often each of the instances goes through its life.
 const LIVES: usize = 6;

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::{Command, Content, Lab, SiteId, Status};
 use crate::{
     backups::{disk_files, disks, list},
-    cluster::Cluster,
+    harness::cluster::Cluster,
     offsite::vault::{KEEP_ONE, Vault, restart_master},
 };
 

@@ -4,9 +4,11 @@ use std::{fs, os::unix::net::UnixStream};
 
 use super::{disk_files, list, restored, settle};
 use crate::{
-    cluster::wait_for,
-    guests::{self, booted, said},
-    node_programs::{prefer, restart_node, wrapper},
+    harness::{
+        cluster::wait_for,
+        guests::{self, booted, said},
+        node_programs::{prefer, restart_node, wrapper},
+    },
     sparse_disks::in_guest,
     storage_lab::{is_root, sh},
 };

@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::symlink, path::PathBuf};
 
 use super::{disks, list};
-use crate::cluster::{Cluster, Output};
+use crate::harness::cluster::{Cluster, Output};
 
 const CONFIG: &str = include_str!("ganeti.ini");
 const MIB: usize = 1 << 20;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{disks, list, restored, write};
-use crate::{cluster::Cluster, storage_lab::sh};
+use crate::{harness::cluster::Cluster, storage_lab::sh};
 
 #[test]
 fn plain_exports_and_generations_leave_each_other_alone() {

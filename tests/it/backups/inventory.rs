@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{add_schedule, create, list, restored, write};
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     storage_lab::sh,
 };
 

@@ -11,7 +11,7 @@ use super::{
     disk_files, disks, restored, settle, write,
     writer::{self, assert_moment},
 };
-use crate::{
+use crate::harness::{
     cluster::{Cluster, STATE_LIMIT, run, wait_for},
     guests,
 };

@@ -20,7 +20,7 @@ use std::{
 
 use muster_proto::v1;
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::disk_file,
 };

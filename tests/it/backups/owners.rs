@@ -1,7 +1,7 @@
 //! Backups belong to an instance, not to its name.
 
 use super::{add_schedule, create, disks, list, restored, write};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 const EXPORT: &str = "backup export -n node2 --incremental --keep 2";
 

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::{disks, list, write};
-use crate::{cluster::Cluster, storage_lab::sh};
+use crate::{harness::cluster::Cluster, storage_lab::sh};
 
 #[test]
 fn another_cluster_gets_the_whole_configuration_and_shows_no_secret() {

@@ -12,10 +12,12 @@ use super::{
     writer::{self, assert_moment, during},
 };
 use crate::{
-    cluster::{Cluster, wait_for},
-    guests::{self, ask, booted, in_sync},
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests::{self, ask, booted, in_sync},
+        small_disk::SmallDisk,
+    },
     io_errors::Monitor,
-    small_disk::SmallDisk,
     storage_lab::sh,
 };
 
@@ -144,7 +146,7 @@ mod labs {
     fn a_full_target_or_primary_and_a_killed_job_do_not_disturb_the_guest() {
         let cluster = guests::cluster(2);
         let Some(target) = SmallDisk::mount(&cluster.node_dir(1).join("export"), 48) else {
-            return crate::tools::not_run("a full backup target: this needs the right to mount");
+            return crate::harness::tools::not_run("a full backup target: this needs the right to mount");
         };
         let storage = SmallDisk::mount(&cluster.node_dir(2).join("storage"), 100).unwrap();
         writer::start(&cluster, 2, "-t file -n node2");

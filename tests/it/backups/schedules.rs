@@ -4,8 +4,8 @@ use muster_core::hooks::timestamp;
 
 use super::{add_schedule, create, list};
 use crate::{
-    cluster::{Cluster, wait_for},
     guest_metrics::sample,
+    harness::cluster::{Cluster, wait_for},
     web::{metrics::checked_metrics, serve},
 };
 

@@ -3,7 +3,10 @@
 use std::fs;
 
 use super::{disks, list, write};
-use crate::{cluster::Cluster, guests::copies_are_identical, storage_lab::VolumeDir};
+use crate::{
+    harness::{cluster::Cluster, guests::copies_are_identical},
+    storage_lab::VolumeDir,
+};
 
 #[test]
 fn a_rollback_restores_disks_and_configuration_and_keeps_all_snapshots() {

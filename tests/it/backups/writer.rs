@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::{
+use crate::harness::{
     cluster::Cluster,
     guests::{ask, booted, last_ack, writes_past},
 };

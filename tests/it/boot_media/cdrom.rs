@@ -3,8 +3,10 @@
 use std::fs;
 
 use super::{allowed_directory, prints, write};
-use crate::guests::{booted, cluster, has_status, machines, said};
-use crate::web::{browser::Browser, serve};
+use crate::{
+    harness::guests::{booted, cluster, has_status, machines, said},
+    web::{browser::Browser, serve},
+};
 
 const SECTOR_BYTES: usize = 2048;
 const BOOTED: &str = "BOOTED-FROM-CD";

@@ -12,7 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_until},
     guests::{BOOT_LIMIT, said},
 };

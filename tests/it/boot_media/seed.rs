@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::MetadataExt};
 
-use crate::{
+use crate::harness::{
     cluster::Cluster,
     guests::{ask, booted, cluster, folder, in_sync, pid, powerless_user},
 };

@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::OpenOptionsExt, path::Path};
 use rustix::process::{Signal, kill_process};
 
 use super::prints;
-use crate::{
+use crate::harness::{
     cluster::Cluster,
     guests::{ask, cluster, folder, in_sync, pid, processes_on},
 };

@@ -5,7 +5,7 @@ use std::{
     net::{TcpListener, TcpStream},
 };
 
-use crate::{
+use crate::harness::{
     cluster::wait_until,
     guests::{BOOT_LIMIT, ask, booted, cluster},
 };

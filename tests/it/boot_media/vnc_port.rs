@@ -3,7 +3,7 @@
 use std::{fs, net::SocketAddr, process::Command};
 
 use super::{allowed_directory, write};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, start},
     guests::{cluster, folder, in_sync, pid},
 };

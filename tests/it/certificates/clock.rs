@@ -4,8 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use super::remote::remote;
-use crate::cluster::{Cluster, run, wait_for};
-use crate::tools::faketime;
+use crate::harness::{
+    cluster::{Cluster, run, wait_for},
+    tools::faketime,
+};
 
 /// Has a daemon that is started go by a clock which a file sets.
 fn start(cluster: &Cluster, daemon: &str, offset: &Path) {

@@ -8,7 +8,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 use super::doors::{Door, Doors, call, outcome_of};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 const DISK: &str = "00000000-0000-0000-0000-00000000d15c";
 

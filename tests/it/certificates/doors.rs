@@ -23,7 +23,7 @@ use tonic_prost::ProstCodec;
 use uuid::Uuid;
 
 use super::anonymous;
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 /// An answer comes within this, also on a busy machine.
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);

@@ -13,7 +13,7 @@ use muster_tests::rpc;
 use tonic::transport::Channel;
 
 use super::doors::{Door, Doors, outcome_of};
-use crate::cluster::{Cluster, Output, devcluster_program, start, wait_for};
+use crate::harness::cluster::{Cluster, Output, devcluster_program, start, wait_for};
 
 /// node1, a cluster of its own, and node2, which is in none.
 fn cluster_of_one() -> Cluster {

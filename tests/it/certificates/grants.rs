@@ -13,7 +13,7 @@ use muster_proto::{
 use time::OffsetDateTime;
 
 use super::doors::{Door, Doors, PATIENCE, call};
-use crate::{cluster::Cluster, guests::disk_file};
+use crate::harness::{cluster::Cluster, guests::disk_file};
 
 /// Asks node2 for its image as another node. Returns what it sends, or `None` if it refuses.
 fn fetch(doors: &Doors<'_>, node: u32, grant: &v1::TransferGrant) -> Option<Vec<u8>> {

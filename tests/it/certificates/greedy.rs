@@ -18,7 +18,7 @@ use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 use super::doors::{Door, Doors, HEALTH, Shown};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 /// Just below what a server reads.
 const MESSAGE_BYTES: usize = 4_000_000;

@@ -5,7 +5,7 @@ use time::{Duration, OffsetDateTime};
 use uuid::Uuid;
 
 use super::doors::{Door, Doors, HEALTH, Shown};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 const SUBMIT: &str = "/muster.v1.OperationService/Submit";
 const EXECUTE: &str = "/muster.v1.NodeService/Execute";

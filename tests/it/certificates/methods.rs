@@ -10,7 +10,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::doors::{Door, Doors, Empty, Shown, call};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// Who may call a method.
 type Callers = &'static [&'static str];

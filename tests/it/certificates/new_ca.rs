@@ -4,9 +4,8 @@ use std::fs;
 
 use muster_proto::transport::Ca;
 
-use super::doors::Doors;
-use super::remote::remote;
-use crate::cluster::{Cluster, run, wait_for};
+use super::{doors::Doors, remote::remote};
+use crate::harness::cluster::{Cluster, run, wait_for};
 
 const NEW_CA: &str = "cluster renew-certs --new-ca";
 

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::cluster::{Cluster, devcluster_program, run, start, wait_for};
+use crate::harness::cluster::{Cluster, devcluster_program, run, start, wait_for};
 
 /// `gnt` over TCP as the client whose files are in the cluster's directory, to the master on a node.
 pub(crate) fn remote(cluster: &Cluster, node: u32, client: &str, line: &str) -> Command {

@@ -1,8 +1,10 @@
 //! `gnt-cluster renew-certs`: repeatable, leaves out who can't be reached, and ends the old certificates.
 
 use super::doors::{Door, Doors, Empty, HEALTH, Shown, broken, call, outcome_of, watch};
-use crate::ask::warnings;
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::{
+    ask::warnings,
+    cluster::{Cluster, wait_for},
+};
 
 /// The one certificate by which each node is accepted.
 fn pinned(cluster: &Cluster) -> Vec<String> {

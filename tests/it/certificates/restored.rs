@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::remote::remote;
-use crate::cluster::{Cluster, Output, run};
+use crate::harness::cluster::{Cluster, Output, run};
 
 fn restore(cluster: &Cluster, file: &Path, more: &[&str]) -> Output {
     let file = file.display().to_string();

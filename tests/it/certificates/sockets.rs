@@ -8,8 +8,7 @@ use muster_proto::transport::connect_unix;
 use tokio::runtime::Builder;
 
 use super::doors::{Empty, HEALTH, call, outcome_of};
-use crate::cluster::Cluster;
-use crate::tools::not_run;
+use crate::harness::{cluster::Cluster, tools::not_run};
 
 /// A user and group without any rights on most systems; no entry in a database is needed.
 const STRANGER: libc::c_long = 65534;

@@ -14,7 +14,7 @@ use time::OffsetDateTime;
 use uuid::Uuid;
 
 use super::doors::{Door, Doors, HEALTH, Shown, call, outcome_of};
-use crate::cluster::{Cluster, devcluster_program, start, wait_for};
+use crate::harness::cluster::{Cluster, devcluster_program, start, wait_for};
 
 /// Of the master, while a stranger asks.
 const RESTARTS: u32 = 10;

@@ -5,7 +5,7 @@ use muster_proto::v1;
 use muster_proto::v1::job_service_client::JobServiceClient;
 
 use super::doors::{Door, Doors, Empty, HEALTH, Shown, broken, call, outcome_of, watch};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 const REFUSED: &str = "is unknown to the cluster or was revoked";
 

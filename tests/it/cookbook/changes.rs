@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 
 use super::site::{Site, VERSIONS};
-use crate::{cluster::wait_for, offsite::vault::has_fuse};
+use crate::{harness::cluster::wait_for, offsite::vault::has_fuse};
 
 const WEBHOOK: &str = "cluster notify add webhook --secret-file $DIR/secret --url";
 

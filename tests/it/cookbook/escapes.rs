@@ -3,7 +3,10 @@
 use muster_proto::v1::{Job, JobStatus};
 
 use super::site::{Site, VERSIONS};
-use crate::{ask::is_ended, cluster::wait_for, offsite::vault::has_fuse};
+use crate::{
+    harness::{ask::is_ended, cluster::wait_for},
+    offsite::vault::has_fuse,
+};
 
 fn uploads(site: &Site) -> Vec<Job> {
     site.cluster.jobs().into_iter().filter(|job| job.summary.contains("BACKUP_UPLOAD")).collect()

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::site::{VERSIONS, examples, install};
 use crate::{
-    cluster::{Output, devcluster_program, run},
+    harness::cluster::{Output, devcluster_program, run},
     tidy::files::read,
 };
 

@@ -10,7 +10,7 @@ use std::{
 
 use crate::{
     backups::{disk_files, disks, list},
-    cluster::{Cluster, Output, run, wait_for},
+    harness::cluster::{Cluster, Output, run, wait_for},
     tidy::files::top,
 };
 

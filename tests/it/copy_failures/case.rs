@@ -11,11 +11,13 @@ use super::{
     site::{MIRRORED, Site, Variant},
 };
 use crate::{
-    ask::is_ended,
     backups::settle,
-    guests::{has_status, pid},
-    small_disk::SmallDisk,
-    tools::not_run,
+    harness::{
+        ask::is_ended,
+        guests::{has_status, pid},
+        small_disk::SmallDisk,
+        tools::not_run,
+    },
 };
 
 impl Operation {

@@ -7,7 +7,7 @@ use std::{fs, os::unix::fs::FileExt, path::Path, thread, time::Duration};
 use serde_json::{Value, json};
 
 use crate::{
-    cluster::{Cluster, wait_until},
+    harness::cluster::{Cluster, wait_until},
     io_errors::Monitor,
 };
 

@@ -3,13 +3,12 @@
 mod labs {
     use crate::{
         backups::settle,
-        cluster::run,
         copy_failures::{
             Operation,
             guest::assert_holds,
             site::{Site, Variant},
         },
-        guests::has_status,
+        harness::{cluster::run, guests::has_status},
         host_shutdown::noded,
     };
 

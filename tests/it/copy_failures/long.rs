@@ -6,7 +6,7 @@ use super::{
     overlaps, rekey,
     site::{Variant, released_programs},
 };
-use crate::{node_programs::has_qemu_7, tools::not_run};
+use crate::harness::{node_programs::has_qemu_7, tools::not_run};
 
 const OF_SECONDARY: [Failure; 2] = [Failure::SecondaryDies, Failure::SecondaryHangs];
 

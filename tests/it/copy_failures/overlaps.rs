@@ -6,7 +6,10 @@ use super::{
     Operation,
     site::{Site, Variant},
 };
-use crate::{ask::is_ended, backups::settle, cluster::wait_for, guests::has_status};
+use crate::{
+    backups::settle,
+    harness::{ask::is_ended, cluster::wait_for, guests::has_status},
+};
 
 /// The resync's filter goes away below the backup's.
 pub(super) fn resync_below_backup(variant: Variant) {

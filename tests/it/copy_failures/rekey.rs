@@ -7,11 +7,13 @@ use super::{
     site::{MIRRORED, Site, Variant},
 };
 use crate::{
-    cluster::{Cluster, run},
-    guests::folder,
-    node_programs::{prefer, restart_node, wrapper},
+    harness::{
+        cluster::{Cluster, run},
+        guests::folder,
+        node_programs::{prefer, restart_node, wrapper},
+        tools::not_run,
+    },
     python::tests_dir,
-    tools::not_run,
 };
 
 /// Returns the commands that make a node preload the library into QEMU's programs.

@@ -11,9 +11,11 @@ use rustix::process::{Signal, kill_process};
 
 use super::guest::{Guest, assert_holds, kernel};
 use crate::{
-    cluster::{Cluster, start, wait_for},
-    guests::{has_status, in_sync, processes_on},
-    node_programs::{is_online, prefer, qemu_10, restart_node, start_node},
+    harness::{
+        cluster::{Cluster, start, wait_for},
+        guests::{has_status, in_sync, processes_on},
+        node_programs::{is_online, prefer, qemu_10, restart_node, start_node},
+    },
     python::tests_dir,
     recovery::is_protected,
 };

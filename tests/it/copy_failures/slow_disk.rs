@@ -15,10 +15,12 @@ use super::{
 };
 use crate::{
     backups::settle,
-    cluster::{run, wait_for},
-    node_programs::{prefer, restart_node, wrapper},
+    harness::{
+        cluster::{run, wait_for},
+        node_programs::{prefer, restart_node, wrapper},
+        tools::not_run,
+    },
     python::tests_dir,
-    tools::not_run,
 };
 
 /// More than two monitor commands may take: that of a step, and that of its undo.

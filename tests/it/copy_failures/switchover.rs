@@ -11,10 +11,12 @@ use super::{
 };
 use crate::{
     backups::settle,
-    cluster::wait_for,
-    guests::{has_status, machines, pid, processes_on},
-    node_programs::{has_qemu_7, restart_node},
-    tools::not_run,
+    harness::{
+        cluster::wait_for,
+        guests::{has_status, machines, pid, processes_on},
+        node_programs::{has_qemu_7, restart_node},
+        tools::not_run,
+    },
 };
 
 /// Starts a migration of web1, and returns its job once the guest is paused and only the master's word is missing.

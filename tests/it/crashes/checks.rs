@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use muster_proto::v1;
 
-use super::clients::Submitted;
-use super::witness::{POST_SCRIPTS, PRE_SCRIPTS, Run, is_denied};
-use crate::ask::is_ended;
+use super::{
+    clients::Submitted,
+    witness::{POST_SCRIPTS, PRE_SCRIPTS, Run, is_denied},
+};
+use crate::harness::ask::is_ended;
 
 /// A run that its job does not wait for any more is told to end when the master next reaches its node; until then its keeper goes
 /// on with the directory. A daemon of these tests is away for a moment only, and its start takes seconds on a slow machine.

@@ -11,8 +11,10 @@ use muster_proto::v1::query_service_client::QueryServiceClient;
 use muster_tests::rpc;
 use muster_tests::sim::Random;
 
-use crate::cluster::Cluster;
-use crate::retry::{Masters, TRY_LIMIT};
+use crate::harness::{
+    cluster::Cluster,
+    retry::{Masters, TRY_LIMIT},
+};
 
 /// Few, so that the clients meet on their locks; one of them is denied most operations.
 pub(super) const NAMES: [&str; 6] = ["web0", "web1", "web2", "web3", "web4", "mail-no"];

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use muster_proto::v1;
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// What, node, uuid.
 type Item = (&'static str, String, String);

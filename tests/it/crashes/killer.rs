@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use muster_tests::sim::Random;
 
 use super::run::Kills;
-use crate::cluster::{Cluster, devcluster_program, run, wait_until};
+use crate::harness::cluster::{Cluster, devcluster_program, run, wait_until};
 
 /// Passes of a failpoint before it kills, at most: a later one finds the jobs in other states.
 const PASSES_MAX: u64 = 6;

@@ -7,11 +7,17 @@ use std::time::{Duration, Instant};
 
 use muster_proto::v1;
 
-use super::clients::{NAMES, Submitted, client};
-use super::killer::{Killed, NODES, kill};
-use super::{checks, disks, model, witness};
-use crate::ask::is_ended;
-use crate::cluster::{Cluster, STATE_LIMIT, wait_until};
+use super::{
+    checks,
+    clients::{NAMES, Submitted, client},
+    disks,
+    killer::{Killed, NODES, kill},
+    model, witness,
+};
+use crate::harness::{
+    ask::is_ended,
+    cluster::{Cluster, STATE_LIMIT, wait_until},
+};
 
 /// What is killed.
 #[derive(Debug, Clone, Copy)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// Directory prefixes of the operations that the clients use.
 const PREFIXES: [&str; 10] = [

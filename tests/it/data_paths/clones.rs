@@ -4,8 +4,10 @@ use std::fs;
 
 use super::{add_with_data, assert_copy, copying, disk, fill, guest_io};
 use crate::{
-    cluster::Cluster,
-    guests::{self, has_status},
+    harness::{
+        cluster::Cluster,
+        guests::{self, has_status},
+    },
     storage_lab::{self, VolumeDir, sh},
 };
 
@@ -108,7 +110,7 @@ fn blocks_are_shared(cluster: &Cluster, template: &str, shares: &str, leftovers:
     cluster.ok("os remove --force data");
     cluster.ok("instance modify -t file clone");
     assert_copy(&disk(cluster, "clone"), &expected);
-    crate::cluster::wait_for("the pool is empty", || sh(leftovers).is_empty());
+    crate::harness::cluster::wait_for("the pool is empty", || sh(leftovers).is_empty());
 }
 
 mod labs {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{add_with_data, assert_copy, disk};
-use crate::{guests, small_disk::SmallDisk, tools::not_run};
+use crate::harness::{guests, small_disk::SmallDisk, tools::not_run};
 
 #[test]
 fn a_full_target_is_named_and_leaves_the_source_intact() {

@@ -7,8 +7,10 @@ use rustix::process::{Signal, kill_process};
 use super::{IMPORT, MIB, allocated, assert_copy, copying, disk, fill, guest_io};
 use crate::{
     backups::restored,
-    cluster::Cluster,
-    guests::{self, has_status, in_sync, pairs},
+    harness::{
+        cluster::Cluster,
+        guests::{self, has_status, in_sync, pairs},
+    },
     storage_lab::sh,
 };
 

@@ -9,7 +9,10 @@ use std::{
 use muster_proto::v1::{CopyKind, JobStatus};
 
 use super::{IMPORT, MIB, add_with_data, assert_copy, copying, disk};
-use crate::{cluster::Cluster, guests, storage_lab::sh};
+use crate::{
+    harness::{cluster::Cluster, guests},
+    storage_lab::sh,
+};
 
 #[test]
 fn the_lower_of_the_cluster_s_and_the_job_s_limit_applies() {
@@ -60,7 +63,7 @@ fn copies_leave_their_data_out_of_the_page_cache() {
     let cluster = Cluster::up(3);
     add_with_data(&cluster, 128);
     if sh(&format!("stat -fc %T {}", cluster.dir().display())) == "tmpfs" {
-        return crate::tools::not_run("copies and the page cache: /tmp is a tmpfs");
+        return crate::harness::tools::not_run("copies and the page cache: /tmp is a tmpfs");
     }
     sh(&format!("dd if={} iflag=nocache count=0", disk(&cluster, "web1").display()));
     for line in [
@@ -108,8 +111,8 @@ mod long {
 
     use super::*;
     use crate::{
-        ask::is_ended,
         data_paths::{fill, guest_io},
+        harness::ask::is_ended,
         storage_lab::{self, VolumeDir},
     };
 
@@ -156,7 +159,7 @@ mod long {
             .each_ref()
             .map(|name| cluster.submit(&format!("instance modify -t mirror -n node3 {name}")));
         let replica = |name: &str| cluster.instance(name).disks.remove(0).mirrors.remove(0);
-        let has_synced = crate::cluster::wait_until(Duration::from_secs(300), || {
+        let has_synced = crate::harness::cluster::wait_until(Duration::from_secs(300), || {
             guest_io(&cluster, ["write -P 1 0 4k".to_owned()]);
             assert_eq!(replica("web1").state, "consistent");
             jobs.iter().all(|job| is_ended(&cluster.job(*job)))

@@ -2,9 +2,8 @@
 
 mod long {
     use crate::{
-        cluster::Cluster,
         data_paths::{fill, guest_io},
-        guests::in_sync,
+        harness::{cluster::Cluster, guests::in_sync},
         storage_lab::{enter, sh},
     };
 

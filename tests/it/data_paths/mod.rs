@@ -19,8 +19,10 @@ use muster_proto::v1::CopyProgress;
 use serde_json::json;
 
 use crate::{
-    cluster::{Cluster, wait_for},
-    guests::disk_file,
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests::disk_file,
+    },
     io_errors::Monitor,
     storage_lab::sh,
 };

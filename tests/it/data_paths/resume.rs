@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::{
     IMPORT, MIB, add_with_data, assert_copy, disk, fill, guest_io, in_network, on_own_network, traffic,
 };
-use crate::{
+use crate::harness::{
     cluster::{Cluster, Output, devcluster_program, wait_for},
     node_programs::is_online,
 };

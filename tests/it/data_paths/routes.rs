@@ -5,7 +5,7 @@ use std::fs;
 use super::{
     IMPORT, MIB, add_with_data, assert_copy, disk, in_network, number_after, on_own_network, process, traffic,
 };
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     node_programs::is_online,
 };

@@ -14,7 +14,7 @@ use super::{
     lab::{self, booted, in_guest, slowly},
     vendor_forms,
 };
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests,
 };

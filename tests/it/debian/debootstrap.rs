@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::lab::{self, SLOW_LIMIT};
-use crate::cluster::start;
+use crate::harness::cluster::start;
 
 mod long {
     use super::*;

@@ -6,7 +6,7 @@ mod long {
     use crate::{
         backups::disk_files,
         debian::lab::{self, SLOW_LIMIT, booted, in_guest, slowly},
-        guests,
+        harness::guests,
         offsite::vault::{Vault, has_fuse},
         storage_lab::sh,
     };

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::lab;
-use crate::cluster::start;
+use crate::harness::cluster::start;
 
 mod labs {
     use super::*;

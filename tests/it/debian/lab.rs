@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, Output, run, start, wait_until},
     guests,
     tools::not_run,

@@ -3,8 +3,8 @@
 use std::{fs, process::Command};
 
 use crate::{
-    cluster::{Cluster, start},
     debian::lab::{self, SLOW_LIMIT, booted, in_guest, slowly},
+    harness::cluster::{Cluster, start},
 };
 
 /// Imports the appliance as web1, and waits until it has booted.
@@ -38,7 +38,7 @@ mod long {
         };
         slowly(&cluster, "instance modify --hotplug --net add:link=br0 web1");
         has(3, 2);
-        crate::guests::in_sync(&cluster, "web1");
+        crate::harness::guests::in_sync(&cluster, "web1");
         slowly(&cluster, "instance migrate -f web1");
         let read = "sync; sudo dd if=$(ls /dev/disk/by-path/*-scsi-0:0:2:0) iflag=direct count=1 | head -c 6";
         assert_eq!(in_guest(&cluster, "web1", read), "second");

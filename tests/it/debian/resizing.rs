@@ -2,9 +2,8 @@
 
 mod long {
     use crate::{
-        cluster::wait_for,
         debian::lab::{self, booted, in_guest, slowly},
-        guests,
+        harness::{cluster::wait_for, guests},
     };
 
     #[test]

@@ -1,7 +1,7 @@
 //! Secure Boot, and a secret that is sealed to it in the TPM.
 
 use super::lab::{self, booted, console_says, in_guest, slowly};
-use crate::{guests, hardware::lose_node2};
+use crate::{hardware::lose_node2, harness::guests};
 
 const IS_SECURE: &str = "od -An -tu1 -j4 /sys/firmware/efi/efivars/SecureBoot-*";
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::lab::{self, SLOW_LIMIT, slowly};
-use crate::cluster::{Cluster, start};
+use crate::harness::cluster::{Cluster, start};
 
 /// File names, and the commands that make them at the fastest level. `disk.tar.xz` is Debian's own form.
 const FORMS: [(&str, &str); 9] = [

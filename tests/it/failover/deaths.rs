@@ -3,12 +3,16 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use super::group::{Group, NODES, daemon};
-use super::load::{self, Load};
-use crate::ask;
-use crate::cluster::{self, STATE_LIMIT, wait_for, wait_until};
-use crate::small_disk::SmallDisk;
-use crate::tools::{lives, not_run};
+use super::{
+    group::{Group, NODES, daemon},
+    load::{self, Load},
+};
+use crate::harness::{
+    ask,
+    cluster::{self, STATE_LIMIT, wait_for, wait_until},
+    small_disk::SmallDisk,
+    tools::{lives, not_run},
+};
 
 /// Holds the store with the jobs of a run.
 const DISK_MIB: u32 = 256;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::group::Group;
-use crate::cluster::wait_for;
+use crate::harness::cluster::wait_for;
 
 pub(super) struct Gate {
     reached: PathBuf,

@@ -4,9 +4,13 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::ask;
-use crate::certificates::remote;
-use crate::cluster::{Cluster, Output, Running, run, start, wait_for};
+use crate::{
+    certificates::remote,
+    harness::{
+        ask,
+        cluster::{Cluster, Output, Running, run, start, wait_for},
+    },
+};
 
 /// The first nodes are master candidates.
 pub(super) const NODES: u32 = 3;

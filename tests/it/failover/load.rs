@@ -10,9 +10,7 @@ use muster_proto::v1;
 use muster_proto::v1::operation::Operation as Op;
 
 use super::group::{Group, NODES};
-use crate::ask;
-use crate::cluster::wait_for;
-use crate::retry::Masters;
+use crate::harness::{ask, cluster::wait_for, retry::Masters};
 
 pub(super) const CLIENTS: u32 = 8;
 /// Of a client between two jobs. Without it all processors would be busy with jobs, and the run with looking at them.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::group::{Group, NODES};
-use crate::cluster::wait_until;
+use crate::harness::cluster::wait_until;
 
 /// Several elections would be over by then.
 const ELECTIONS: Duration = Duration::from_secs(5);

@@ -5,8 +5,10 @@ use std::time::Instant;
 use muster_proto::v1::JobStatus;
 
 use super::group::{Group, NODES, daemon};
-use crate::ask;
-use crate::cluster::{Output, Running, run, wait_for};
+use crate::harness::{
+    ask,
+    cluster::{Output, Running, run, wait_for},
+};
 
 /// The end of a command that began while there was no majority, with the time that it took.
 #[expect(clippy::print_stderr, reason = "the numbers of the run")]

@@ -4,8 +4,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::group::{Group, NODES, daemon};
-use crate::ask;
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::{
+    ask,
+    cluster::{Cluster, wait_for},
+};
 
 /// From the command to the new master's first answers, and a while longer.
 const KILL_AFTER_MS: [u64; 6] = [0, 30, 100, 200, 400, 1000];

@@ -5,10 +5,11 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use super::gate::Gate;
-use super::group::{Group, NODES};
-use crate::cluster::wait_for;
-use crate::damaged_node::rewrite;
+use super::{
+    gate::Gate,
+    group::{Group, NODES},
+};
+use crate::{damaged_node::rewrite, harness::cluster::wait_for};
 
 /// A guest's state by the node that would run it.
 fn is_running(group: &Group, instance: &str) -> bool {

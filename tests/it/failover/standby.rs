@@ -6,9 +6,13 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::group::{Group, NODES};
-use crate::certificates::remote;
-use crate::cluster::{Cluster, devcluster_program, run, wait_for};
-use crate::tools::not_run;
+use crate::{
+    certificates::remote,
+    harness::{
+        cluster::{Cluster, devcluster_program, run, wait_for},
+        tools::not_run,
+    },
+};
 
 /// Queries whose output only a job changes. The default fields of `node list` include free space and the log position.
 const SHOWS: [&str; 8] = [

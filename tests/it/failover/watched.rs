@@ -1,8 +1,10 @@
 //! Who follows a job sees its end, whichever master brings it there.
 
-use super::gate::Gate;
-use super::group::{Group, NODES};
-use crate::ask;
+use super::{
+    gate::Gate,
+    group::{Group, NODES},
+};
+use crate::harness::ask;
 
 mod labs {
     use super::*;

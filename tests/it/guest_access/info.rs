@@ -4,8 +4,10 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, wait_for};
-use crate::guests;
+use crate::harness::{
+    cluster::{Cluster, wait_for},
+    guests,
+};
 
 fn json(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&cluster.ok(&format!("{line} --json")).stdout).unwrap()

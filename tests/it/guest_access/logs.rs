@@ -3,8 +3,7 @@
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
-use crate::cluster::wait_until;
-use crate::guests;
+use crate::harness::{cluster::wait_until, guests};
 
 #[test]
 fn the_log_shows_why_an_empty_disk_does_not_boot() {

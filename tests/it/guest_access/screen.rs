@@ -7,8 +7,10 @@ use std::process::Command;
 use rustix::process::Pid;
 
 use super::viewer::Offer;
-use crate::cluster::{Cluster, run, wait_for};
-use crate::guests;
+use crate::harness::{
+    cluster::{Cluster, run, wait_for},
+    guests,
+};
 
 /// Counts the TCP sockets on which a process listens.
 fn listening_sockets(pid: Pid) -> usize {

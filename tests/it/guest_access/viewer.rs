@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Output, STATE_LIMIT, start, wait_for};
+use crate::harness::cluster::{Cluster, Output, STATE_LIMIT, start, wait_for};
 
 /// The command, after it has printed its port and password.
 pub(super) struct Offer {

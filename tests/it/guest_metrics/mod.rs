@@ -6,7 +6,7 @@ mod usage;
 use serde_json::{Value, json};
 
 use crate::{
-    cluster::Cluster,
+    harness::cluster::Cluster,
     web::{Web, pages},
 };
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{console_shows, info, sample};
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     web::{checked_metrics, serve},
 };
 

@@ -7,9 +7,11 @@ use serde_json::Value;
 
 use super::{console_shows, info, sample};
 use crate::{
-    cluster::{Cluster, wait_until},
-    guests::{self, BOOT_LIMIT, ask, booted, in_sync},
-    tools::not_run,
+    harness::{
+        cluster::{Cluster, wait_until},
+        guests::{self, BOOT_LIMIT, ask, booted, in_sync},
+        tools::not_run,
+    },
     web::{checked_metrics, serve},
 };
 

@@ -16,7 +16,7 @@ use tonic::{Status, transport::Channel};
 
 use super::{cluster, key_file};
 use crate::{
-    cluster::{Cluster, STATE_LIMIT, start},
+    harness::cluster::{Cluster, STATE_LIMIT, start},
     web::{ask, pages, serve},
 };
 

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::{ADD, add_image, cluster, file, key, key_file, seed};
-use crate::cluster::{Cluster, run, start};
+use crate::harness::cluster::{Cluster, run, start};
 
 fn json_of(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&cluster.ok(line).stdout).unwrap()

@@ -10,7 +10,7 @@ use std::fs;
 use muster_core::cloud_init::SshKey;
 use muster_proto::v1::CloudInitInfo;
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 const ADD: &str = "instance add -t file -n node1 -s 1M";
 

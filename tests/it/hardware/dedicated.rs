@@ -5,8 +5,10 @@ use std::fs;
 use serde_json::json;
 
 use crate::{
-    cluster::{Cluster, wait_for},
-    guests,
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests,
+    },
     teams::Member,
 };
 

@@ -6,8 +6,10 @@ use serde_json::json;
 
 use super::fields;
 use crate::{
-    cluster::Cluster,
-    guests::{self, shell},
+    harness::{
+        cluster::Cluster,
+        guests::{self, shell},
+    },
     teams::Member,
 };
 

@@ -7,7 +7,7 @@ mod tpm;
 
 use rustix::process::{Signal, kill_process};
 
-use crate::{cluster::Cluster, guests};
+use crate::harness::{cluster::Cluster, guests};
 
 /// Returns list fields of an instance, separated by spaces.
 #[track_caller]

@@ -1,7 +1,10 @@
 //! The rules of resizing a running guest. `debian::resizing` has a guest that cooperates.
 
 use super::fields;
-use crate::{cluster::Cluster, guests, teams::Member};
+use crate::{
+    harness::{cluster::Cluster, guests},
+    teams::Member,
+};
 
 #[test]
 fn a_guest_grows_within_its_ceilings_and_its_quota() {

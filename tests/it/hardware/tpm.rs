@@ -4,8 +4,10 @@ use std::{fs, path::PathBuf};
 
 use super::{fields, lose_node2};
 use crate::{
-    cluster::{Cluster, wait_for},
-    guests::{self, shell},
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests::{self, shell},
+    },
     teams::Member,
 };
 
@@ -191,7 +193,7 @@ mod long {
             .next();
         let mut python = std::process::Command::new("python3");
         python.args(["-c", script.unwrap()]).arg(state).arg(volume(&cluster, "node1", "web1"));
-        crate::cluster::run(python).exits(0);
+        crate::harness::cluster::run(python).exits(0);
         cluster.ok("instance start web1");
         guests::booted(&cluster, 1, "web1", 1);
         assert_eq!((read(&cluster), stored(&volume(&cluster, "node2", "web1"))), (Some(5), Some(5)));

@@ -3,7 +3,7 @@
 use std::{fs, path::PathBuf, process::Command, time::Duration};
 
 use super::{exec, noded, unit_setting};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, devcluster_program, run, start, wait_for},
     guests::has_status,
 };

@@ -9,7 +9,7 @@ use std::{
 use rustix::process::{Signal, kill_process};
 
 use super::{exec, noded};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, run, start, wait_for},
     guests::{
         ask, booted, cluster, copies_are_identical, folder, has_status, in_sync, last_ack, last_words,
@@ -47,7 +47,7 @@ fn returns_without_a_copy(cluster: &Cluster, instance: &str) {
 }
 
 fn pause(cluster: &Cluster, node: u32, instance: &str) {
-    let socket = crate::guests::monitor(cluster, node, instance);
+    let socket = crate::harness::guests::monitor(cluster, node, instance);
     let mut stream = UnixStream::connect(socket).unwrap();
     stream.write_all(br#"{"execute":"qmp_capabilities"}{"execute":"stop"}"#).unwrap();
     assert!(BufReader::new(stream).lines().any(|line| line.unwrap().contains("STOP")));

@@ -2,7 +2,7 @@
 
 use std::{env, path::Path, process::Command, time::Duration};
 
-use crate::cluster::{devcluster_program, start};
+use crate::harness::cluster::{devcluster_program, start};
 
 /// Longer than the limit of the lab itself.
 const LIMIT: Duration = Duration::from_secs(1000);

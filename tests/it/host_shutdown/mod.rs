@@ -7,7 +7,7 @@ mod systemd;
 
 use std::{fs, path::Path, process::Command};
 
-use crate::cluster::{Cluster, Output, devcluster_program, run};
+use crate::harness::cluster::{Cluster, Output, devcluster_program, run};
 
 /// Returns a setting of muster-guests.service.
 fn unit_setting(name: &str) -> String {

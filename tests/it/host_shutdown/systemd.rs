@@ -3,7 +3,7 @@
 use std::{fs, path::Path, process::Command};
 
 use super::lab;
-use crate::cluster::run;
+use crate::harness::cluster::run;
 
 mod labs {
     use super::*;

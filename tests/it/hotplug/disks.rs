@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{HANDLE_HOTPLUG, IGNORE_HOTPLUG, hotplug, migrate, pending, shell};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for, wait_until},
     guests::{BOOT_LIMIT, booted, boots, cluster, copies_are_identical, disk_file, in_sync, said},
 };
@@ -163,7 +163,7 @@ mod long {
         let gone = "while [ -e /dev/vdb ]; do sleep 1; done; sleep 1; echo GONE$((1+1))";
         shell(&cluster, &format!("({signal}; {HANDLE_HOTPLUG}; {gone}) & true"));
         let (first, second) = (volume(&cluster, 0), volume(&cluster, 1));
-        let log = crate::guests::folder(&cluster, 1, "web1").join("console.log");
+        let log = crate::harness::guests::folder(&cluster, 1, "web1").join("console.log");
         cluster.devcluster(&["kill", "node1"]).exits(0);
         File::options().write(true).open(first).unwrap().write_all_at(b"NOW", 0).unwrap();
         let is_gone =

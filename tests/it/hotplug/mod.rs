@@ -4,7 +4,7 @@ mod disks;
 mod nics;
 mod rules;
 
-use crate::{cluster::Cluster, guests::shell};
+use crate::harness::{cluster::Cluster, guests::shell};
 
 /// Makes a Linux guest deaf to PCI hotplug, whose ACPI event is number 1.
 const IGNORE_HOTPLUG: &str = "echo mask >/sys/firmware/acpi/interrupts/gpe01";
@@ -31,7 +31,7 @@ fn migrate(cluster: &Cluster) {
     let instance = cluster.instance("web1");
     let target = if instance.primary == "node1" { "node2" } else { "node1" };
     if instance.disk_template == "mirror" {
-        crate::guests::in_sync(cluster, "web1");
+        crate::harness::guests::in_sync(cluster, "web1");
         cluster.ok("instance migrate -f web1");
     } else {
         cluster.ok(&format!("instance migrate -f -n {target} web1"));

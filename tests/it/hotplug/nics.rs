@@ -3,7 +3,7 @@
 use std::{fs, net::TcpListener, process::Command};
 
 use super::{HANDLE_HOTPLUG, IGNORE_HOTPLUG, hotplug, migrate, pending, shell};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, run, wait_for, wait_until},
     guests::{BOOT_LIMIT, ask, booted, cluster, folder, isolated_cluster},
     tools::not_run,

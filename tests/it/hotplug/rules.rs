@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{hotplug, pending};
-use crate::{cluster::Cluster, guests::disk_file};
+use crate::harness::{cluster::Cluster, guests::disk_file};
 
 fn with_guest(options: &str) -> Cluster {
     let cluster = Cluster::up(1);

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::files::{Files, MIB, assert_holds_content, first_disk, stored};
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     web::{browser::Browser, pages, serve},
 };
 

@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::FileExt};
 use serde_json::{Value, json};
 
 use super::files::{Files, assert_holds_content, first_disk, stored};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 fn with_image(cluster: Cluster) -> Cluster {
     let files = Files::new();

@@ -1,7 +1,7 @@
 //! The verification of a file as the vendor ships it, against a digest or a sums file.
 
 use super::files::{Files, stored};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 #[test]
 fn a_digest_is_that_of_the_file_before_unpacking() {

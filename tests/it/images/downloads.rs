@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::files::{Files, MIB, assert_holds_content, content, stored};
-use crate::cluster::{Cluster, Output, run};
+use crate::harness::cluster::{Cluster, Output, run};
 
 /// A web server, which also acts as a proxy for itself.
 struct Server {

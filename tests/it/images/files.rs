@@ -7,7 +7,7 @@ use std::{
     process::Command,
 };
 
-use crate::cluster::{Cluster, run};
+use crate::harness::cluster::{Cluster, run};
 
 pub(super) const MIB: usize = 1024 * 1024;
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::files::{Files, MIB, assert_holds_content, first_disk, stored, volume};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 #[test]
 fn disks_and_replicas_get_the_content_and_stay_sparse() {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::files::{Files, MIB, stored};
-use crate::{cluster::Cluster, small_disk::SmallDisk, tools::not_run};
+use crate::harness::{cluster::Cluster, small_disk::SmallDisk, tools::not_run};
 
 #[test]
 fn an_archive_that_expands_past_the_limit_is_refused_and_leaves_nothing() {

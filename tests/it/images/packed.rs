@@ -6,7 +6,7 @@ use super::{
     files::{Files, MIB, assert_holds_content, first_disk, stored},
     refusals::{assert_refused, patched},
 };
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// Adds each file, and installs it on another node than the one that unpacked it.
 #[track_caller]

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::files::{Files, MIB, content, first_disk};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 #[track_caller]
 pub(super) fn assert_refused(cases: &[(String, &str)]) {

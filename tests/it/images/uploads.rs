@@ -11,7 +11,7 @@ use std::{
 use serde_json::Value;
 
 use super::files::{Files, MIB, content, stored};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     small_disk::SmallDisk,
     tools::not_run,

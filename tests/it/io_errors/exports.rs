@@ -9,7 +9,7 @@ use std::{
 use serde_json::{Value, json};
 
 use super::{MIB, Monitor, Shell, assert_holds, first_disk, pattern, small_storage};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, Running, run, wait_for},
     guests::{booted, cluster, disk_file, pid, process_status},
 };

@@ -1,7 +1,7 @@
 //! A guest with a plain disk pauses while its storage is full, and loses nothing unless it is forced off.
 
 use super::{NO_SPACE, Shell, assert_holds, first_disk, pauses_for_space, restart_daemon, small_storage};
-use crate::guests::{booted, boots, cluster, has_status};
+use crate::harness::guests::{booted, boots, cluster, has_status};
 
 #[test]
 fn a_guest_pauses_with_the_cause_and_completes_its_write_when_space_is_freed() {

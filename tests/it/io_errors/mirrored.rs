@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::{NO_SPACE, Shell, assert_holds, first_disk, pauses_for_space, restart_daemon, small_storage};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, run, wait_for},
     guests::{booted, cluster, copies_are_identical, has_status, in_sync},
     small_disk::SmallDisk,

@@ -13,7 +13,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::{BOOT_LIMIT, disk_file, has_status},
     small_disk::SmallDisk,

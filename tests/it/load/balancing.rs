@@ -2,7 +2,7 @@
 
 use super::{assert_contains, inject, page};
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     web::serve,
 };
 
@@ -42,7 +42,7 @@ fn busy_guests_are_separated_on_request_and_within_the_rules() {
 }
 
 mod long {
-    use crate::{cluster::Cluster, copy_failures::released_programs, load::listed};
+    use crate::{copy_failures::released_programs, harness::cluster::Cluster, load::listed};
 
     #[test]
     fn a_cluster_of_0_2_0_has_no_load_to_weigh() {

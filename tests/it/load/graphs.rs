@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{assert_contains, inject, page};
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     web::serve,
 };
 

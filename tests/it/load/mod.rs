@@ -8,7 +8,7 @@ mod starvation;
 use serde_json::json;
 
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     web::{Web, pages},
 };
 

@@ -9,7 +9,7 @@ mod long {
     };
     use serde_json::json;
 
-    use crate::{
+    use crate::harness::{
         cluster::{wait_for, wait_until},
         guests::{self, BOOT_LIMIT, ask, booted},
         tools::not_run,

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::{assert_contains, inject, listed, page};
 use crate::{
-    cluster::{Cluster, start, wait_for},
+    harness::cluster::{Cluster, start, wait_for},
     web::{ask, checked_metrics, pages, serve},
 };
 

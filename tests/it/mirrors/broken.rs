@@ -6,7 +6,7 @@ use muster_proto::v1::JobStatus;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{went_on, with_writer, with_writer_without_restarts};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::{copies_are_identical, has_status, in_sync, last_ack, machines, pid, processes_on, writes_past},
 };

@@ -7,7 +7,7 @@ use std::{
 
 use rustix::process::{Signal, kill_process};
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::{cluster, has_status, pid, processes_on},
 };

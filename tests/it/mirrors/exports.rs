@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::with_writer;
-use crate::{
+use crate::harness::{
     cluster::Cluster,
     guests::{acknowledged, booted, has_status, in_sync, last_ack, records, writes_past},
 };

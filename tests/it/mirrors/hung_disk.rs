@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::writer_on;
-use crate::{
+use crate::harness::{
     cluster::{wait_for, wait_until},
     guests::{BOOT_LIMIT, cluster, copies_are_identical, in_sync, last_ack, said, writes_past},
     node_programs::is_online,

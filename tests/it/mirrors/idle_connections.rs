@@ -9,7 +9,7 @@ use std::{
 
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for, wait_until},
     guests::{ask, booted, cluster, copies_are_identical, in_sync, last_ack, processes_on, writes_past},
 };

@@ -15,7 +15,7 @@ mod replies;
 mod restarts;
 mod secondary;
 
-use crate::{
+use crate::harness::{
     cluster::Cluster,
     guests::{acknowledged, booted, cluster, in_sync, writes_past},
 };
@@ -49,7 +49,7 @@ fn writer_on(cluster: &Cluster) {
     cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o tiny web1");
     booted(cluster, 1, "web1", 1);
     in_sync(cluster, "web1");
-    crate::guests::ask(cluster, "web1", "record on\n", "ACK 3");
+    crate::harness::guests::ask(cluster, "web1", "record on\n", "ACK 3");
     writes_past(cluster, 1, "web1", 5);
 }
 

@@ -10,7 +10,7 @@ use muster_proto::v1::JobStatus;
 use rustix::process::{Signal, kill_process};
 
 use super::{number, rounds, went_on, with_writer, with_writer_without_restarts};
-use crate::{
+use crate::harness::{
     ask::is_ended,
     cluster::{Cluster, STATE_LIMIT, wait_for, wait_until},
     guests::{
@@ -51,7 +51,7 @@ fn a_migration_loses_nothing() {
             || (said(&cluster, new, "web1"), Monitor::of(&cluster, new, "web1").execute("query-status"));
         assert!(resumed, "the guest does not write on its new node: {:?}", seen());
         let took = began.elapsed();
-        let (first, _) = crate::guests::acknowledged(&cluster, new, "web1").unwrap();
+        let (first, _) = crate::harness::guests::acknowledged(&cluster, new, "web1").unwrap();
         assert_eq!(boots(&cluster, new, "web1"), 0, "the guest was not started anew");
         // What it wrote between the last look and the standstill is not counted.
         assert!(first <= before + 20, "{before}, then {first}");
@@ -81,7 +81,7 @@ struct Monitor(BufReader<UnixStream>);
 
 impl Monitor {
     fn of(cluster: &Cluster, node: u32, instance: &str) -> Self {
-        let stream = UnixStream::connect(crate::guests::monitor(cluster, node, instance)).unwrap();
+        let stream = UnixStream::connect(crate::harness::guests::monitor(cluster, node, instance)).unwrap();
         let mut monitor = Monitor(BufReader::new(stream));
         monitor.execute("qmp_capabilities");
         monitor

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use super::{went_on, with_writer};
-use crate::{
+use crate::harness::{
     cluster::{wait_for, wait_until},
     guests::{self, booted, in_sync, last_ack, pid, processes_on, said, writes_past},
 };

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use rustix::process::{Signal, kill_process};
 
 use super::{number, rounds, went_on, with_writer, with_writer_without_restarts};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::{has_status, in_sync, last_ack, pid, processes_on, writes_past},
 };

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::{
-    guests::{cluster, copies_are_identical, in_sync, pairs},
+    harness::guests::{cluster, copies_are_identical, in_sync, pairs},
     storage_lab::sh,
 };
 

@@ -8,7 +8,7 @@ use rustix::{
 };
 
 use crate::{
-    guests::{cluster, in_sync, processes_on},
+    harness::guests::{cluster, in_sync, processes_on},
     storage_lab::is_root,
 };
 

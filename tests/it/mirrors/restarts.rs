@@ -3,7 +3,7 @@
 use muster_proto::v1::{JobStatus, LogLevel};
 
 use super::{in_full, with_writer};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, STATE_LIMIT, wait_for, wait_until},
     guests::{booted, cluster, in_sync, processes},
 };

@@ -5,8 +5,10 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::with_writer;
-use crate::cluster::Cluster;
-use crate::guests::{copies_are_identical, has_status, in_sync, last_ack, processes_on, said, writes_past};
+use crate::harness::{
+    cluster::Cluster,
+    guests::{copies_are_identical, has_status, in_sync, last_ack, processes_on, said, writes_past},
+};
 
 /// A guest's writes resume within this.
 const RESUME_LIMIT: Duration = Duration::from_secs(6);
@@ -51,7 +53,7 @@ fn a_secondary_that_died_gets_what_it_missed() {
     let wrote = last_ack(&cluster, 1, "web1");
     writes_past(&cluster, 1, "web1", wrote + 5);
     let degraded = || cluster.ok("instance info web1").stdout.contains("stale");
-    crate::cluster::wait_for("the copy is stale", degraded);
+    crate::harness::cluster::wait_for("the copy is stale", degraded);
     cluster.devcluster(&["start", "node2"]).exits(0);
     in_sync(&cluster, "web1");
     // It is no worse than before: down and up again without a copy of everything.
@@ -79,7 +81,7 @@ mod labs {
         }
         assert!(resumed < RESUME_LIMIT, "{resumed:?}: {}", said(&cluster, 1, "web1"));
         let degraded = || cluster.ok("instance info web1").stdout.contains("stale");
-        crate::cluster::wait_for("the copy is stale", degraded);
+        crate::harness::cluster::wait_for("the copy is stale", degraded);
         cluster.gnt("cluster verify").says(&["web1", "stale"]);
         cluster.gnt("instance failover -f web1").exits(1).says(&["the replica of sda on node2 is stale"]);
 

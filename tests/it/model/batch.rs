@@ -5,8 +5,10 @@ use std::fs;
 use muster_proto::v1::JobStatus;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Output, start};
-use crate::web::{job_of, send, serve};
+use crate::{
+    harness::cluster::{Cluster, Output, start},
+    web::{job_of, send, serve},
+};
 
 fn entry(name: &str, more: Value) -> Value {
     let mut entry = json!({

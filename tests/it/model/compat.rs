@@ -1,6 +1,6 @@
 //! The meaning of `gnt-instance reboot` with `ganeti_compat` on and off.
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// Reboots web1, and returns the type that its hooks saw.
 fn reboot_type(cluster: &Cluster, flags: &str) -> String {

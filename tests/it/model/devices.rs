@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs};
 
-use crate::{cluster::Cluster, guests::disk_file};
+use crate::harness::{cluster::Cluster, guests::disk_file};
 
 /// Counts the volumes on a node.
 fn volumes(cluster: &Cluster, node: u32) -> usize {

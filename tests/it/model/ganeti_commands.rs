@@ -2,9 +2,11 @@
 
 use std::process::Command;
 
-use crate::cluster::{devcluster_program, run};
-use crate::python::{python, tests_dir};
-use crate::web::ganeti;
+use crate::{
+    harness::cluster::{devcluster_program, run},
+    python::{python, tests_dir},
+    web::ganeti,
+};
 
 /// Command lines of the kinds that Ganeti sites use.
 const SITE_LINES: &str = include_str!("site_lines.txt");

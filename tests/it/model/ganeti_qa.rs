@@ -4,9 +4,11 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::cluster::{Cluster, start};
-use crate::python::{python, tests_dir};
-use crate::web::ganeti;
+use crate::{
+    harness::cluster::{Cluster, start},
+    python::{python, tests_dir},
+    web::ganeti,
+};
 
 /// Steps of Ganeti's tests that fail here, and why. This list may only get shorter.
 const FAILING: &[(&str, &str)] = &[

@@ -11,7 +11,7 @@ use muster_proto::{
 };
 use tonic::{Code, Response, Status, transport::Channel};
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 fn call<T>(
     cluster: &Cluster,

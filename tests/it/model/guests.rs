@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::{
+use crate::harness::{
     cluster::Cluster,
     guests::{
         booted, boots, cluster, copies_are_identical, disk_file, in_sync, machines, monitor, qmp, shell,

@@ -6,11 +6,13 @@ use serde_json::json;
 
 use super::guests::{disks_have_their_own_data, label_disks, nics};
 use crate::{
-    cluster::Cluster,
-    guests::{booted, boots, cluster, copies_are_identical, has_status, in_sync, pid, processes, shell},
+    harness::{
+        cluster::Cluster,
+        guests::{booted, boots, cluster, copies_are_identical, has_status, in_sync, pid, processes, shell},
+        node_programs::{has_qemu_7, prefer, qemu_10, restart_node, wrapper},
+        tools::not_run,
+    },
     io_errors::Monitor,
-    node_programs::{has_qemu_7, prefer, qemu_10, restart_node, wrapper},
-    tools::not_run,
 };
 
 /// Creates a cluster; `None` without root, which is needed to make node2 differ.

@@ -1,6 +1,6 @@
 //! Several NICs on the fake hypervisor, which needs none of their bridges: modes, defaults and pending changes.
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// Returns list fields of web1, separated by `|`.
 fn fields(cluster: &Cluster, names: &str) -> String {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fs, process::Command};
 
-use crate::cluster::{Cluster, run, wait_for};
+use crate::harness::cluster::{Cluster, run, wait_for};
 
 /// Starts a cluster whose definition `debian` has variants, parameters and a `verify` that refuses `fs=fat`.
 fn cluster() -> Cluster {

@@ -6,8 +6,10 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Output, run, start, wait_for};
-use crate::python::python;
+use crate::{
+    harness::cluster::{Cluster, Output, run, start, wait_for},
+    python::python,
+};
 
 /// Runs `gnt` with arguments that may contain blanks.
 fn gnt(cluster: &Cluster, arguments: &[&str]) -> Output {

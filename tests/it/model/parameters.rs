@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// Runs a command, and returns the variables that its first script saw.
 fn seen(cluster: &Cluster, line: &str) -> BTreeMap<String, String> {

@@ -1,6 +1,6 @@
 //! Instance policies of the cluster and of groups.
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 const ADD: &str = "instance add -t file -o none --no-start";
 

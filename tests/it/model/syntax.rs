@@ -1,6 +1,6 @@
 //! Ganeti's spellings on the command line, each with its effect on a cluster.
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// Returns the rows of a listing, with `|` between fields and a blank between rows.
 fn listed(cluster: &Cluster, group: &str, fields: &str) -> String {
@@ -157,7 +157,7 @@ fn cluster_verbs_of_ganeti() {
 
 #[test]
 fn replace_disks_auto_syncs_a_degraded_replica_and_reinstall_passes_os_parameters() {
-    let cluster = crate::guests::cluster(2);
+    let cluster = crate::harness::guests::cluster(2);
     let seen = cluster.dumps().join("suite");
     for node in 1..=2 {
         cluster.os(node, "noop", &format!("echo \"$OSP_SUITE\" >>{}", seen.display()));
@@ -170,5 +170,5 @@ fn replace_disks_auto_syncs_a_degraded_replica_and_reinstall_passes_os_parameter
     assert_eq!(cluster.instance("web1").disks[0].mirrors[0].state, "inconsistent");
     cluster.ok("instance start web1");
     cluster.ok("instance replace-disks -a web1");
-    crate::guests::in_sync(&cluster, "web1");
+    crate::harness::guests::in_sync(&cluster, "web1");
 }

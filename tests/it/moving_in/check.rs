@@ -5,7 +5,7 @@ use std::{fs, process::Command};
 use muster_core::ganeti::sample;
 
 use crate::{
-    cluster::{Output, devcluster_program, run},
+    harness::cluster::{Output, devcluster_program, run},
     storage_lab::sh,
 };
 

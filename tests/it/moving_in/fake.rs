@@ -6,8 +6,10 @@ use muster_core::ganeti::sample;
 use serde_json::{Value, json};
 
 use crate::{
-    cluster::Cluster,
-    guests::{monitor, qmp},
+    harness::{
+        cluster::Cluster,
+        guests::{monitor, qmp},
+    },
     python::tests_dir,
     storage_lab::sh,
 };
@@ -88,7 +90,7 @@ impl Site {
     #[track_caller]
     pub(super) fn import(&self, arguments: &str) {
         self.cluster.ok(&format!("import ganeti instance {arguments}"));
-        crate::guests::has_status(&self.cluster, arguments.rsplit(' ').next().unwrap(), "running");
+        crate::harness::guests::has_status(&self.cluster, arguments.rsplit(' ').next().unwrap(), "running");
         assert!(self.calls().ends_with("modify --offline") && !Path::new(&self.root).join("pid").exists());
     }
 

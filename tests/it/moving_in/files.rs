@@ -4,7 +4,7 @@ use muster_core::ganeti::sample::SECRET;
 use serde_json::json;
 
 use super::fake::Site;
-use crate::{cluster::wait_for, storage_lab::sh};
+use crate::{harness::cluster::wait_for, storage_lab::sh};
 
 fn site(template: &str) -> (Site, String) {
     let site = Site::new(2);
@@ -93,14 +93,14 @@ mod labs {
 
         site.on("modify", "echo the queue is drained; exit 1");
         fails("instance --live", "the queue is drained");
-        crate::guests::has_status(cluster, "file1", "running");
+        crate::harness::guests::has_status(cluster, "file1", "running");
         fails("give-back", "not offline in Ganeti yet");
         site.on("modify", "");
         wait_for("the retry", || cluster.gnt("import ganeti give-back --dry-run file1").status.success());
 
         sh(&format!("rm {file}"));
         fails("give-back --shutdown-timeout 0", "is missing or has been replaced");
-        crate::guests::has_status(cluster, "file1", "running");
+        crate::harness::guests::has_status(cluster, "file1", "running");
         assert!(!site.calls().contains("--online") && cluster.last_job().failed_undos.is_empty());
     }
 }

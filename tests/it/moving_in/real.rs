@@ -14,8 +14,10 @@ use serde_json::json;
 use super::check::gnt;
 use crate::{
     backups::settle,
-    cluster::{Cluster, Running, run, wait_for},
-    guests::qmp,
+    harness::{
+        cluster::{Cluster, Running, run, wait_for},
+        guests::qmp,
+    },
     python::tests_dir,
     storage_lab::{self, sh},
 };

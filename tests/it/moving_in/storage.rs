@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::fake::Site;
 use crate::{
-    guests::{in_sync, qmp},
+    harness::guests::{in_sync, qmp},
     storage_lab::{self, VolumeDir, sh},
 };
 

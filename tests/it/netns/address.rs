@@ -9,11 +9,17 @@ use muster_proto::transport::LEASE_LIMIT;
 use muster_tests::hook_reference::differences;
 use rustix::process::Signal;
 
-use super::hosts::{Hosts, daemon, others, soon, took};
-use super::network::{NET, Network, hardware_address};
-use crate::cluster::{Cluster, wait_for};
-use crate::tidy::hook_reference::documented;
-use crate::tools::not_run;
+use super::{
+    hosts::{Hosts, daemon, others, soon, took},
+    network::{NET, Network, hardware_address},
+};
+use crate::{
+    harness::{
+        cluster::{Cluster, wait_for},
+        tools::not_run,
+    },
+    tidy::hook_reference::documented,
+};
 
 const ADDRESS: &str = "10.64.0.100";
 const ADDRESS_V6: &str = "fd00::64";

@@ -2,9 +2,11 @@
 
 use std::time::Instant;
 
-use super::hosts::{Asked, Hosts, others, took};
-use super::witness::{Hold, guests, ran_once, runs, wait_for_run};
-use crate::tools::not_run;
+use super::{
+    hosts::{Asked, Hosts, others, took},
+    witness::{Hold, guests, ran_once, runs, wait_for_run},
+};
+use crate::harness::tools::not_run;
 
 /// Hosts 4 and 5 are no candidates.
 const HOSTS: u32 = 5;

@@ -3,10 +3,11 @@
 
 use std::time::Instant;
 
-use super::hosts::{Hosts, others, soon, took};
-use super::witness::{guests, runs};
-use crate::ask;
-use crate::tools::not_run;
+use super::{
+    hosts::{Hosts, others, soon, took},
+    witness::{guests, runs},
+};
+use crate::harness::{ask, tools::not_run};
 
 /// Hosts 4 and 5 are no candidates.
 const HOSTS: u32 = 5;

@@ -6,10 +6,11 @@ use std::time::{Instant, SystemTime};
 
 use rustix::process::Signal;
 
-use super::hosts::{Hosts, daemon, others, took};
-use super::witness::{Hold, guests, ran_once, runs, wait_for_run};
-use crate::cluster::wait_for;
-use crate::tools::not_run;
+use super::{
+    hosts::{Hosts, daemon, others, took},
+    witness::{Hold, guests, ran_once, runs, wait_for_run},
+};
+use crate::harness::{cluster::wait_for, tools::not_run};
 
 /// Host 4 is no candidate.
 const HOSTS: u32 = 4;

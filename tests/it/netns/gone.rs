@@ -8,8 +8,10 @@ use std::process::Command;
 use rustix::process::Signal;
 
 use super::hosts::{Hosts, daemon, soon};
-use crate::cluster::{Output, devcluster_program, start};
-use crate::tools::not_run;
+use crate::harness::{
+    cluster::{Output, devcluster_program, start},
+    tools::not_run,
+};
 
 const PAGE: &str = include_str!("../../../docs/runbooks/master-is-gone.md");
 const LOOK: &str = "What to look at";

@@ -7,11 +7,17 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Signal, kill_process};
 
-use super::network::{NET, Network};
-use super::witness;
-use crate::ask;
-use crate::certificates::remote_at;
-use crate::cluster::{Cluster, Output, STATE_LIMIT, run};
+use super::{
+    network::{NET, Network},
+    witness,
+};
+use crate::{
+    certificates::remote_at,
+    harness::{
+        ask,
+        cluster::{Cluster, Output, STATE_LIMIT, run},
+    },
+};
 
 /// The master candidates are hosts 1 to 3.
 pub(super) const CANDIDATES: [u32; 3] = [1, 2, 3];

@@ -3,10 +3,11 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use super::hosts::{Hosts, daemon, others, soon, took};
-use super::witness::{guests, runs};
-use crate::cluster::wait_until;
-use crate::tools::not_run;
+use super::{
+    hosts::{Hosts, daemon, others, soon, took},
+    witness::{guests, runs},
+};
+use crate::harness::{cluster::wait_until, tools::not_run};
 
 /// Several elections would be over by then.
 const ELECTIONS: Duration = Duration::from_secs(5);

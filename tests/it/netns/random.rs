@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 use muster_tests::sim::Random;
 use rustix::process::Signal;
 
-use super::hosts::{Hosts, others, took};
-use super::witness::{guests, ran_once, runs};
-use crate::cluster::wait_for;
-use crate::tools::not_run;
+use super::{
+    hosts::{Hosts, others, took},
+    witness::{guests, ran_once, runs},
+};
+use crate::harness::{cluster::wait_for, tools::not_run};
 
 /// Hosts 4 and 5 are no candidates.
 const HOSTS: u32 = 5;

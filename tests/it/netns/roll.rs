@@ -3,7 +3,10 @@
 use std::{fs, time::Duration};
 
 use super::{hosts::CANDIDATES, site::Site};
-use crate::{cluster::wait_until, guests::BOOT_LIMIT, sparse_disks::in_guest};
+use crate::{
+    harness::{cluster::wait_until, guests::BOOT_LIMIT},
+    sparse_disks::in_guest,
+};
 
 /// Longer than it takes to declare a node lost.
 const DOWNTIME: Duration = Duration::from_secs(10);

@@ -10,9 +10,8 @@ use super::{
     site::Site,
 };
 use crate::{
-    guests,
+    harness::{guests, small_disk::SmallDisk},
     recovery::{Gate, write_mib},
-    small_disk::SmallDisk,
     sparse_disks::in_guest,
 };
 

@@ -15,10 +15,12 @@ use super::{
     network::DATA_NET,
 };
 use crate::{
-    cluster::{Output, wait_until},
-    guests::{self, BOOT_LIMIT, process_status},
+    harness::{
+        cluster::{Output, wait_until},
+        guests::{self, BOOT_LIMIT, process_status},
+        tools::{lives, not_run},
+    },
     recovery::{boot, is_protected},
-    tools::{lives, not_run},
 };
 
 pub(super) struct Site {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 /// Directory prefixes of the operations that tests ask for.
 const PREFIXES: [&str; 3] = ["instance-start", "instance-shutdown", "instance-modify"];

@@ -8,7 +8,7 @@ use super::{
     may_make_networks, on_node, taps,
     wire::{Neighbour, Tap},
 };
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::isolated_cluster,
     tools::not_run,
@@ -156,7 +156,7 @@ mod labs {
         frames::{FOREIGN_MAC, FOREIGN6, SLAAC, octets},
         *,
     };
-    use crate::guests::{ask, booted};
+    use crate::harness::guests::{ask, booted};
 
     /// Has the guest send from foreign addresses and its own, and names those that reach the neighbour.
     fn reaching(cluster: &Cluster, neighbour: &Neighbour) -> Vec<&'static str> {

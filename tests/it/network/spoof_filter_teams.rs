@@ -1,6 +1,6 @@
 //! A project's members cannot lift or evade the spoof filter.
 
-use crate::{cluster::Cluster, teams::Member};
+use crate::{harness::cluster::Cluster, teams::Member};
 
 const ADD: &str = "instance add -t file -s 1M -m 64M -o none --no-start";
 

@@ -20,7 +20,7 @@ use super::{
     frames::{Case, Passes},
     on_node,
 };
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::pid,
 };

@@ -10,8 +10,10 @@ use std::{
 use rustix::process::{Signal, kill_process};
 
 use crate::{
-    cluster::{Cluster, wait_for},
-    guests::{has_status, pid},
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests::{has_status, pid},
+    },
     host_shutdown::lab,
 };
 
@@ -56,7 +58,7 @@ fn fail_over(cluster: &Cluster) -> u64 {
 
 #[test]
 fn a_fenced_failover_waits_for_the_locks_of_the_old_primary() {
-    let cluster = crate::guests::cluster(2);
+    let cluster = crate::harness::guests::cluster(2);
     cluster.ok("instance add -t sharedfile -n node2 -s 16M -m 32M -o none web1");
     cluster.ok("instance start web1");
     // Its guest keeps the locks, as the NFS server would for a dead node.

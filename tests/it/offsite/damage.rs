@@ -6,8 +6,7 @@ use super::{
 };
 use crate::{
     backups::{create, disks},
-    cluster::Cluster,
-    small_disk::SmallDisk,
+    harness::{cluster::Cluster, small_disk::SmallDisk},
 };
 
 /// Saves a generation again without its second segment, under a record that is otherwise genuine.
@@ -141,7 +140,7 @@ fn a_full_remote_is_named(cluster: &Cluster) {
     let vault = Vault::new();
     std::fs::create_dir(&vault.location).unwrap();
     let Some(disk) = SmallDisk::mount(vault.location.as_ref(), 16) else {
-        return crate::tools::not_run("a full remote: this needs root");
+        return crate::harness::tools::not_run("a full remote: this needs root");
     };
     let (content, vault) = (create(cluster, 1), vault.add(cluster, ""));
     disk.fill();
@@ -157,7 +156,7 @@ fn a_full_remote_is_pruned(cluster: &Cluster) {
     let vault = Vault::new();
     std::fs::create_dir(&vault.location).unwrap();
     let Some(disk) = SmallDisk::mount(vault.location.as_ref(), 100) else {
-        return crate::tools::not_run("a full remote: this needs root");
+        return crate::harness::tools::not_run("a full remote: this needs root");
     };
     cluster.ok("instance add -t file -n node1 -s 24M -o none --no-start web1");
     let vault = vault.add(cluster, super::vault::KEEP_ONE);

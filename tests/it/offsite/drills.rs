@@ -5,8 +5,8 @@ use std::fs;
 use super::vault::becomes;
 use crate::{
     backups::{add_schedule, create, disk_files, list, settle},
-    cluster::{Cluster, wait_for},
     guest_metrics::sample,
+    harness::cluster::{Cluster, wait_for},
     web::{metrics::checked_metrics, pages, serve},
 };
 

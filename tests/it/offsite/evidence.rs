@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::FileExt};
 use super::vault::{KEEP_ONE, Vault, has_fuse, restart_master, restored, scramble, stored, use_restic_0_18};
 use crate::{
     backups::{add_schedule, create, disk_files, disks, list, write},
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
 };
 
 fn tasks(cluster: &Cluster) -> String {

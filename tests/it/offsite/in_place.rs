@@ -2,8 +2,7 @@
 
 use crate::{
     backups::{disk_files, disks, list, write},
-    cluster::Cluster,
-    guests,
+    harness::{cluster::Cluster, guests},
 };
 
 #[test]

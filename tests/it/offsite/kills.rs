@@ -5,7 +5,7 @@ mod long {
 
     use crate::{
         backups::{disks, settle},
-        cluster::{Cluster, wait_until},
+        harness::cluster::{Cluster, wait_until},
         offsite::{
             s3::{CREDENTIALS, Server},
             vault::{LIMIT, Vault, becomes, has_fuse, restored, scramble, stored, use_restic_0_18},

@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::FileExt};
 use super::vault::{ON_MASTER, Vault, becomes, has_fuse, stored};
 use crate::{
     backups::{create, disk_files, disks, list, write},
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
 };
 
 mod labs {
@@ -16,7 +16,7 @@ mod labs {
             self, disks,
             writer::{self, assert_moment, during},
         },
-        guests::{self, ask, booted},
+        harness::guests::{self, ask, booted},
         offsite::{
             s3::{CREDENTIALS, Server},
             vault::{has_fuse, restored},
@@ -108,14 +108,14 @@ fn wait_for_uploads(cluster: &Cluster) {
     let is_done =
         || list(cluster, "backup status", "task,status").matches("upload:ok").count() == GUESTS.len();
     assert!(
-        crate::cluster::wait_until(super::vault::LIMIT, is_done),
+        crate::harness::cluster::wait_until(super::vault::LIMIT, is_done),
         "{}",
         cluster.ok("backup status").stdout
     );
 }
 
 /// Follows "With the configuration" on so many hosts, and returns the new cluster with what `restore-site` has said.
-fn come_back(vault: &Vault, hosts: u32) -> (Cluster, crate::cluster::Output) {
+fn come_back(vault: &Vault, hosts: u32) -> (Cluster, crate::harness::cluster::Output) {
     let new = Cluster::with(&["--nodes", &hosts.to_string(), "--masters", &hosts.to_string(), "--bare"]);
     let source = "sed -i \"/^hooks_source/c hooks_source = '$PWD/hooks'\" $MUSTER_DIR/node1/masterd.toml";
     vault.sh(&new, source).exits(0);

@@ -3,7 +3,7 @@
 use std::{fs, process::Command};
 
 use super::vault::{LIMIT, Vault, script};
-use crate::cluster::{Output, start};
+use crate::harness::cluster::{Output, start};
 
 pub(super) const CREDENTIALS: &str = "--credentials-file s3.env";
 
@@ -44,7 +44,7 @@ mod long {
     use super::*;
     use crate::{
         backups::create,
-        cluster::Cluster,
+        harness::cluster::Cluster,
         offsite::vault::{has_fuse, restored, use_restic_0_18},
     };
 

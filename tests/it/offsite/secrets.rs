@@ -3,7 +3,7 @@
 use std::{fs, process::Command};
 
 use super::vault::{Vault, has_fuse, use_restic_0_18};
-use crate::{backups::create, cluster::Cluster};
+use crate::{backups::create, harness::cluster::Cluster};
 
 const MANUAL: &str = include_str!("../../../docs/backup/offsite-backups.md");
 
@@ -49,7 +49,7 @@ fn a_lock_is_removed_without_a_signal_to_a_stranger(cluster: &Cluster) {
         None
     });
     let Some(mut stranger) = reused else {
-        return crate::tools::not_run("the reuse of a lock's PID: this needs root");
+        return crate::harness::tools::not_run("the reuse of a lock's PID: this needs root");
     };
     let pruned = cluster.gnt("backup remote prune vault");
     let has_ended = stranger.try_wait().unwrap().is_some();

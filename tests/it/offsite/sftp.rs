@@ -8,8 +8,10 @@ mod long {
 
     use crate::{
         backups::create,
-        cluster::{Cluster, wait_for},
-        node_programs::wrapper,
+        harness::{
+            cluster::{Cluster, wait_for},
+            node_programs::wrapper,
+        },
         offsite::vault::{Vault, has_fuse, restored, use_restic, use_restic_0_18},
     };
 
@@ -31,7 +33,7 @@ mod long {
             return;
         }
         if !rustix::process::geteuid().is_root() {
-            return crate::tools::not_run("an SFTP server: this needs root");
+            return crate::harness::tools::not_run("an SFTP server: this needs root");
         }
         let (cluster, vault) = (Cluster::up(1), Vault::new());
         vault.sh(&cluster, KEYS).exits(0);

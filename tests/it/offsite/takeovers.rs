@@ -3,7 +3,7 @@
 mod long {
     use crate::{
         backups::{create, disks, write},
-        cluster::Cluster,
+        harness::cluster::Cluster,
         offsite::vault::{KEEP_ONE, Vault, has_fuse, stored},
         upgrade::real_releases::programs,
     };

@@ -3,7 +3,7 @@
 use super::vault::{IMPORT, Vault, becomes, has_fuse, restored, scramble, stored, use_restic_0_18};
 use crate::{
     backups::{add_schedule, create, disk_files, list, write},
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
 };
 
 fn uploads_and_prunes(cluster: &Cluster) {
@@ -111,7 +111,7 @@ mod long {
         let upload = |_| {
             scramble(&cluster, 0, 1);
             cluster.ok("backup export -n node2 --remote vault web1");
-            let used = crate::guests::process_status(pid, "RssAnon");
+            let used = crate::harness::guests::process_status(pid, "RssAnon");
             used.trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
         };
         let used_mib: Vec<_> = (0..6).map(upload).collect();
@@ -153,7 +153,7 @@ mod long {
         ] {
             cluster.ok(line);
         }
-        assert!(!crate::ask::is_ended(&cluster.job(upload)));
+        assert!(!crate::harness::ask::is_ended(&cluster.job(upload)));
         vault.sh(&cluster, &format!("gnt-job wait {upload}")).exits(0);
         cluster.ok(&format!("{} copy", IMPORT.replace("web1", "www")));
         let [original, copy] =

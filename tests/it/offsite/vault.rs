@@ -9,8 +9,10 @@ use std::{
 
 use crate::{
     backups::{disk_files, disks, list},
-    cluster::{Cluster, Output, devcluster_program, start, wait_until},
-    tools::not_run,
+    harness::{
+        cluster::{Cluster, Output, devcluster_program, start, wait_until},
+        tools::not_run,
+    },
 };
 
 /// restic repeats a failed request for up to a minute, and the master a failed upload after growing pauses.

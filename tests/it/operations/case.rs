@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use muster_proto::v1;
 use muster_proto::v1::script_outcome::Kind;
 
-use crate::cluster::{Cluster, Output};
-use crate::dumps::Dump;
+use crate::harness::{
+    cluster::{Cluster, Output},
+    dumps::Dump,
+};
 
 /// A row of the operations table in `docs/hooks/rules.md`.
 pub(super) struct Row {

@@ -5,8 +5,10 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::case::{Case, PREFIXES, Row, own};
-use crate::ask;
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::{
+    ask,
+    cluster::{Cluster, wait_for},
+};
 
 #[test]
 fn t1_op_init_cluster() {

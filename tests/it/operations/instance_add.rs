@@ -1,7 +1,7 @@
 //! T5: new instances, empty ones and imported ones.
 
 use super::case::{Case, PREFIXES, Row, own};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 const ROW: Row = Row {
     op_id: "OP_INSTANCE_ADD",

@@ -1,7 +1,7 @@
 //! T6 to T11 and T16 to T18: what is done with an instance that exists.
 
 use super::case::{Case, PREFIXES, Row, own};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// Four nodes and web1, mirrored, on node2 with node3 as secondary; dumps everywhere.
 fn cluster_with_web1(start: &str) -> Cluster {

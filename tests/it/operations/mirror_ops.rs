@@ -1,7 +1,7 @@
 //! T12 to T14: an instance's copies on secondary nodes.
 
 use super::case::{Case, PREFIXES, Row, own};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// Four nodes and web1 with one disk, on node2, mirrored to node3.
 fn cluster_with_web1() -> Cluster {

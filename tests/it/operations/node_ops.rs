@@ -1,7 +1,7 @@
 //! T3 and T4: nodes come and go.
 
 use super::case::{Case, PREFIXES, Row, own};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// A cluster of node1 to node3, and node4 with a daemon that asks to join.
 fn three_and_a_pending_one() -> Cluster {

@@ -9,7 +9,7 @@ use std::{
 
 use tempfile::TempDir;
 
-use crate::{
+use crate::harness::{
     cluster::{Output, devcluster_program, start},
     tools::not_run,
 };

@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt};
 
 use super::{add, counts, primary, small_cluster};
 use crate::{
-    cluster::Cluster,
+    harness::cluster::Cluster,
     web::{ganeti, htools_env},
 };
 
@@ -70,10 +70,10 @@ fn a_canceled_job_does_not_wait_for_its_allocator() {
     let pid = cluster.dir().join("pid");
     install(&cluster, "slow", &format!("echo $$ >{0}.new; mv {0}.new {0}; exec sleep 50", pid.display()));
     let id = cluster.submit(&add("web", "file", "-I slow"));
-    crate::cluster::wait_for("the allocator runs", || pid.exists());
+    crate::harness::cluster::wait_for("the allocator runs", || pid.exists());
     cluster.ok(&add("other", "file", ""));
     cluster.ok(&format!("job cancel {id}"));
     assert_eq!(cluster.job_end(id).status(), muster_proto::v1::JobStatus::Canceled);
     let process = format!("/proc/{}", fs::read_to_string(pid).unwrap().trim());
-    crate::cluster::wait_for("the allocator is killed", || !std::path::Path::new(&process).exists());
+    crate::harness::cluster::wait_for("the allocator is killed", || !std::path::Path::new(&process).exists());
 }

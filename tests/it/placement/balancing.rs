@@ -6,7 +6,7 @@ use muster_proto::v1::JobStatus;
 
 use super::{add, counts, small_cluster};
 use crate::{
-    cluster::Cluster,
+    harness::cluster::Cluster,
     queue::workflows::{Gate, kill_after_submission},
 };
 

@@ -6,7 +6,7 @@ use muster_proto::v1::JobStatus;
 use serde_json::Value;
 
 use super::{add, counts, limit_memory, small_cluster};
-use crate::{
+use crate::harness::{
     ask,
     cluster::{Cluster, wait_for},
 };

@@ -1,7 +1,7 @@
 //! The nodes that the built-in allocator considers.
 
 use super::{add, counts, primary, small_cluster};
-use crate::cluster::wait_for;
+use crate::harness::cluster::wait_for;
 
 #[test]
 fn instances_spread_over_the_nodes_that_take_them() {
@@ -70,7 +70,7 @@ fn node_filters_and_tags_steer_the_choice() {
         let mut words: Vec<&str> = line.split_whitespace().collect();
         let filter = format!("{parameter}=\"gpu\" in tags");
         words.extend(["-B", &filter]);
-        crate::cluster::run(cluster.gnt_command(&words))
+        crate::harness::cluster::run(cluster.gnt_command(&words))
     };
     with_filter("one", "required_nodes", "--tags service:ai").exits(0);
     with_filter("two", "preferred_nodes", "").exits(0);

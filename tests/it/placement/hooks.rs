@@ -6,7 +6,7 @@ use muster_core::engine::DENIALS_MAX;
 use muster_proto::v1::JobStatus;
 
 use super::{add, counts, primary, small_cluster};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 const PRE: &str = "instance-add-pre.d";
 const PLACE: &str = "instance-place.d";

@@ -5,7 +5,7 @@ use std::{fs, process::Command};
 use serde_json::Value;
 
 use crate::{
-    cluster::{Output, devcluster_program, run},
+    harness::cluster::{Output, devcluster_program, run},
     python::{python, tests_dir},
     web::{ganeti, htools_env},
 };

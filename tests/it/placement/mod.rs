@@ -9,7 +9,7 @@ mod judged;
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 /// Enforces capacity, and leaves each node this much memory for instances. All nodes have the same host.
 fn limit_memory(cluster: &Cluster, mib: u64) {

@@ -13,11 +13,13 @@ use serde_json::json;
 use super::{activate, field, has_every_record, keeps_writing, writer};
 use crate::{
     backups,
-    cluster::{Cluster, wait_for},
-    guests::{self, booted, give_guest, pid},
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests::{self, booted, give_guest, pid},
+        tools::is_alive,
+    },
     sparse_disks::in_guest,
     storage_lab::{ceph, sh},
-    tools::is_alive,
 };
 
 fn image(cluster: &Cluster) -> String {

@@ -2,8 +2,7 @@
 
 use super::{activate, directory_pool, field, files};
 use crate::{
-    cluster::Cluster,
-    small_disk::SmallDisk,
+    harness::{cluster::Cluster, small_disk::SmallDisk},
     storage_lab::{VolumeDir, sh},
 };
 
@@ -121,7 +120,7 @@ fn a_lost_volume_is_a_problem_in_an_added_pool_without_verify() {
     cluster.ok("instance add --pool nfs -n node1 -s 8M -o none --no-start web1");
     sh(&format!("rm {dir}/*.raw"));
     let is_reported = || cluster.gnt("cluster status").stdout.contains("(disk 0 of web1) is missing");
-    assert!(crate::cluster::wait_until(std::time::Duration::from_secs(150), || {
+    assert!(crate::harness::cluster::wait_until(std::time::Duration::from_secs(150), || {
         std::thread::sleep(std::time::Duration::from_millis(500));
         is_reported()
     }));

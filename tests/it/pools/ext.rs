@@ -4,8 +4,10 @@ use std::{collections::BTreeSet, fs};
 
 use super::{activate, field, files, has_every_record, keeps_writing, loop_pool, writer};
 use crate::{
-    cluster::{Cluster, wait_for},
-    guests,
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests,
+    },
     sparse_disks::in_guest,
     storage_lab::{is_root, sh},
 };

@@ -7,8 +7,7 @@ use std::{
 
 use super::{activate, field};
 use crate::{
-    cluster::Cluster,
-    guests::in_sync,
+    harness::{cluster::Cluster, guests::in_sync},
     storage_lab::{enter, sh},
 };
 
@@ -19,7 +18,8 @@ fn write(cluster: &Cluster, node: u32, request: &str) {
         "/machine/peripheral/vd-disk{}/virtio-backend",
         &instance.disks[0].uuid.replace('-', "")[12..]
     );
-    let mut monitor = UnixStream::connect(crate::guests::monitor(cluster, node, &instance.name)).unwrap();
+    let mut monitor =
+        UnixStream::connect(crate::harness::guests::monitor(cluster, node, &instance.name)).unwrap();
     let line = format!("qemu-io -d {device} \"write {request}\"");
     let command =
         serde_json::json!({ "execute": "human-monitor-command", "arguments": { "command-line": line } });

@@ -11,8 +11,10 @@ mod paused;
 use std::fs;
 
 use crate::{
-    cluster::Cluster,
-    guests::{ask, booted, last_ack, writes_past},
+    harness::{
+        cluster::Cluster,
+        guests::{ask, booted, last_ack, writes_past},
+    },
     storage_lab::{self, VolumeDir},
 };
 

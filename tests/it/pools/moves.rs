@@ -4,9 +4,11 @@ use rustix::process::{Signal, kill_process};
 
 use super::{directory_pool, field, files, has_every_record, keeps_writing, loop_pool, writer};
 use crate::{
-    cluster::wait_for,
-    guests::{self, booted, has_status, in_sync, pid},
-    small_disk::SmallDisk,
+    harness::{
+        cluster::wait_for,
+        guests::{self, booted, has_status, in_sync, pid},
+        small_disk::SmallDisk,
+    },
     sparse_disks::in_guest,
     storage_lab::{is_root, sh},
 };

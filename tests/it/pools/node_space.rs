@@ -5,9 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::{
-    cluster::Cluster,
-    small_disk::SmallDisk,
-    tools::not_run,
+    harness::{cluster::Cluster, small_disk::SmallDisk, tools::not_run},
     web::{send, serve},
 };
 

@@ -4,8 +4,10 @@ use serde_json::json;
 
 use super::{directory_pool, loop_pool};
 use crate::{
-    cluster::wait_for,
-    guests::{self, has_status, in_sync},
+    harness::{
+        cluster::wait_for,
+        guests::{self, has_status, in_sync},
+    },
     io_errors::Monitor,
     storage_lab::is_root,
 };

@@ -1,7 +1,7 @@
 //! `gnt-cluster events`: guests, grants and cursors.
 
 use super::{ADD, control, events, json, summaries, wait_for_event};
-use crate::{cluster::Cluster, teams::Member};
+use crate::{harness::cluster::Cluster, teams::Member};
 
 #[test]
 fn a_member_sees_the_life_of_its_own_guests_and_nothing_else() {

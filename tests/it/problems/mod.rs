@@ -9,7 +9,7 @@ use std::{fs, path::Path, process::Child};
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Output, wait_for};
+use crate::harness::cluster::{Cluster, Output, wait_for};
 
 const ADD: &str = "instance add -s 1M -m 64M -o none";
 

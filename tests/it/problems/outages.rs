@@ -8,7 +8,7 @@ use super::{
     ADD, Process, control, events, json, make_due, receivers::Receivers, status, summaries, wait_for_event,
 };
 use crate::{
-    cluster::{Cluster, run, wait_for},
+    harness::cluster::{Cluster, run, wait_for},
     restarts::end_guest,
     teams::{Member, take_over},
     web::{metrics::checked_metrics, serve},

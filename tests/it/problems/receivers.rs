@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{Process, json_lines};
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     python::{python, tests_dir},
 };
 

@@ -10,7 +10,7 @@ use super::{
     summaries,
 };
 use crate::{
-    cluster::{Cluster, run},
+    harness::cluster::{Cluster, run},
     teams::Member,
 };
 
@@ -51,7 +51,7 @@ fn a_dead_target_is_a_problem_delays_nothing_and_catches_up_and_script_output_st
     to.answer("dead", "204");
     cluster.ok("cluster notify test dead");
     assert!(to.until("dead", "EINSTANCEBACKUP").contains(&refused[0]));
-    crate::cluster::wait_for("it clears", || {
+    crate::harness::cluster::wait_for("it clears", || {
         cluster.gnt("cluster status").stdout.contains("clearing: Notifications")
     });
 

@@ -12,7 +12,7 @@ use muster_proto::v1::MirrorStatus;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::terminal::{OnTerminal, assert_plain};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::{ask, booted, cluster, disk_file, in_sync, pid, processes_on},
 };
@@ -71,7 +71,7 @@ fn mirror(cluster: &Cluster) -> MirrorStatus {
 
 fn break_mirror(cluster: &Cluster) {
     // An empty replica needs all data again.
-    let replica = crate::guests::pairs(cluster, "web1").remove(0).1;
+    let replica = crate::harness::guests::pairs(cluster, "web1").remove(0).1;
     fs::remove_file(&replica).unwrap();
     File::create(&replica).unwrap().set_len(1 << 30).unwrap();
     for server in processes_on(cluster, 2) {

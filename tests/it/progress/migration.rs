@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::terminal::{OnTerminal, assert_plain};
-use crate::guests::{booted, cluster, has_status, in_sync};
+use crate::harness::guests::{booted, cluster, has_status, in_sync};
 
 mod long {
     use super::*;

@@ -13,7 +13,7 @@ use rustix::{
     termios::{Winsize, tcsetwinsize},
 };
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_until},
     guests::BOOT_LIMIT,
 };

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{
     PRE, cluster_with_webs, ends_as, gate_is_reached, gated, info, open_gate, restart_master, succeeds,
 };
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 fn listed(cluster: &Cluster) -> Vec<u64> {
     cluster.jobs().iter().map(|job| job.id).collect()

@@ -7,7 +7,7 @@ use muster_proto::v1::JobStatus;
 use serde_json::{Value, json};
 
 use super::{cluster_with_webs, info, succeeds, waits_for};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 fn json_of(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&cluster.ok(line).stdout).unwrap()

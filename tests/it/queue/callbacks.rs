@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{PRE, cluster_with_webs, file, gnt, path, succeeds};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// What scripts ask, and how the answers are kept: `OUT.what`, with the exit code as the last line.
 fn asking(cluster: &Cluster) -> String {

@@ -6,7 +6,7 @@ use muster_proto::v1::JobStatus;
 use serde_json::json;
 
 use super::{PRE, cluster_with_webs, ends_as, file, gnt, info, path, succeeds, waits_for};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 const WORDS: &str = "whose own script made this request: that would deadlock";
 

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{
     PRE, cluster_with_webs, ends_as, gate_is_reached, gated, info, open_gate, path, succeeds, waits_for,
 };
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// A job on web1 whose script waits.
 fn gated_job(cluster: &Cluster) -> u64 {

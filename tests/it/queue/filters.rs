@@ -6,8 +6,10 @@ use muster_proto::v1::JobStatus;
 use serde_json::{Value, json};
 
 use super::{PRE, cluster_with_webs, ends_as, gate_is_reached, gated, open_gate, restart_master, succeeds};
-use crate::cluster::{Cluster, Output, run};
-use crate::web::{send, serve};
+use crate::{
+    harness::cluster::{Cluster, Output, run},
+    web::{send, serve},
+};
 
 const NEW_JOBS: &str = r#"[["jobid",[">","id","watermark"]]]"#;
 

@@ -11,8 +11,10 @@ use super::{
     POST, PRE, cluster_with_webs, ends_as, file, gate_is_reached, gated, info, open_gate, path, starts,
     succeeds, waits_for,
 };
-use crate::cluster::{Cluster, wait_for};
-use crate::tools::is_alive;
+use crate::harness::{
+    cluster::{Cluster, wait_for},
+    tools::is_alive,
+};
 
 /// A script that only the first job has to wait for; it notes its processes.
 fn for_the_first(cluster: &Cluster, body: &str) -> String {

@@ -11,7 +11,7 @@ use muster_proto::v1::operation_service_client::OperationServiceClient;
 use muster_proto::v1::query_service_client::QueryServiceClient;
 use muster_proto::v1::{self, job_event::Event, operation::Operation};
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 const CLIENTS: u64 = 100;
 const HOUR_MS: u64 = 3_600_000;

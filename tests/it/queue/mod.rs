@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use muster_proto::v1;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, devcluster_program, wait_for};
+use crate::harness::cluster::{Cluster, devcluster_program, wait_for};
 
 const PRE: &str = "instance-modify-pre.d";
 const POST: &str = "instance-modify-post.d";

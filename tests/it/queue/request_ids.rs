@@ -7,7 +7,7 @@ use muster_proto::{
 use muster_tests::rpc::{self, RpcError};
 use tonic::Code;
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 fn modify(memory_mib: u64) -> v1::SubmitRequest {
     let modify = v1::InstanceModify {

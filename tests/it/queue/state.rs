@@ -4,7 +4,7 @@ use muster_proto::v1::JobStatus;
 use serde_json::Value;
 
 use super::{PRE, cluster_with_webs, gate_is_reached, gated, open_gate, restart_master, succeeds, waits_for};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 fn queue(cluster: &Cluster) -> Value {
     serde_json::from_str(&cluster.ok("cluster queue info --json").stdout).unwrap()

@@ -6,7 +6,7 @@ use muster_proto::v1::JobStatus;
 use serde_json::Value;
 
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     web::{job_of, send, serve},
 };
 

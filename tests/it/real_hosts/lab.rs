@@ -3,9 +3,11 @@
 use std::{fs::File, process::Command, thread, time::Duration};
 
 use crate::{
-    cluster::{Output, start, wait_until},
+    harness::{
+        cluster::{Output, start, wait_until},
+        tools::not_run,
+    },
     python::tests_dir,
-    tools::not_run,
 };
 
 /// For anything, including the boot of a host or of Linux in a guest.

@@ -6,8 +6,10 @@ use rustix::process::{Signal, kill_process};
 
 use super::{Gate, is_protected, resync::stop_secondary, shows, with_guest, write_mib};
 use crate::{
-    cluster::{Cluster, wait_for},
-    guests::{ask, booted, copies_are_identical, last_ack, pid, process_status, writes_past},
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests::{ask, booted, copies_are_identical, last_ack, pid, process_status, writes_past},
+    },
     sparse_disks::in_guest,
 };
 
@@ -30,13 +32,13 @@ fn writes_wait_until_the_masters_have_committed_a_permit() {
     is_protected(&cluster, "web1");
     ask(&cluster, "web1", "record on\n", "ACK 3");
     let (guest, log) =
-        (pid(&cluster, 2, "web1"), crate::guests::folder(&cluster, 2, "web1").join("console.log"));
+        (pid(&cluster, 2, "web1"), crate::harness::guests::folder(&cluster, 2, "web1").join("console.log"));
     let count = || String::from_utf8_lossy(&fs::read(&log).unwrap()).matches("ACK").count();
     signal_masters(&cluster, "pause");
     // As in a revocation, the servers close their connections in order. That must not count as a failed write.
     cluster.devcluster(&["kill", "node3"]).exits(0);
     super::resync::signal_servers(&cluster, Signal::TERM);
-    wait_for("the servers have ended", || crate::guests::processes_on(&cluster, 3).is_empty());
+    wait_for("the servers have ended", || crate::harness::guests::processes_on(&cluster, 3).is_empty());
     let before = count();
     wait_for("the guest is frozen", || process_status(guest, "State").starts_with('T'));
     // A new daemon must neither thaw it early nor forget it.

@@ -4,8 +4,8 @@ use std::fs;
 
 use super::{cluster, shows};
 use crate::{
-    cluster::{Cluster, wait_for},
     guest_metrics::sample,
+    harness::cluster::{Cluster, wait_for},
     web::{checked_metrics, serve},
 };
 
@@ -187,7 +187,7 @@ fn a_job_that_is_blocked_on_the_dead_node_is_given_up() {
     shows(&cluster, WATCHER, "is silent");
     cluster.devcluster(&["kill", "node4"]).exits(0);
     runs_elsewhere(&cluster, "web1");
-    assert!(crate::ask::is_ended(&cluster.job(job)));
+    assert!(crate::harness::ask::is_ended(&cluster.job(job)));
 }
 
 #[track_caller]

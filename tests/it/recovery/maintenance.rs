@@ -1,7 +1,7 @@
 //! `gnt-node maintenance`, with the fake hypervisor.
 
 use super::cluster;
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 #[test]
 fn maintenance_empties_a_node_and_hands_over_the_master_role() {

@@ -12,8 +12,10 @@ mod simulated;
 use std::{fs, path::PathBuf, process::Command};
 
 use crate::{
-    cluster::{Cluster, STATE_LIMIT, run, wait_for, wait_until},
-    guests::{give_guest, in_sync},
+    harness::{
+        cluster::{Cluster, STATE_LIMIT, run, wait_for, wait_until},
+        guests::{give_guest, in_sync},
+    },
     sparse_disks::in_guest,
 };
 
@@ -28,7 +30,7 @@ fn with_guest(options: &str) -> Cluster {
     let cluster = Cluster::with_prepared(&args, |cluster| give_guest(cluster, 3));
     cluster.ok("cluster modify --accel tcg");
     cluster.ok(&format!("instance add -t mirror -n node2:node3 -m 96M -o tiny {options} web1"));
-    crate::guests::booted(&cluster, 2, "web1", 1);
+    crate::harness::guests::booted(&cluster, 2, "web1", 1);
     in_sync(&cluster, "web1");
     cluster
 }

@@ -7,7 +7,7 @@ use muster_proto::v1::JobStatus;
 
 use super::{Gate, cluster, shows};
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     restarts::{end_guest, is_back},
 };
 

@@ -1,7 +1,7 @@
 //! `gnt-hooks rehearse --lose`, and the warning of `verify` about guards that block a recovery.
 
 use super::{cluster, shows};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     tools::not_run,
 };

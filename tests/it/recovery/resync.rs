@@ -11,8 +11,12 @@ use rustix::process::{Signal, kill_process};
 
 use super::{shows, with_guest, write_mib};
 use crate::{
-    cluster::{Cluster, wait_until},
-    guests::{BOOT_LIMIT, ask, booted, copies_are_identical, has_status, in_sync, pairs, pid, processes_on},
+    harness::{
+        cluster::{Cluster, wait_until},
+        guests::{
+            BOOT_LIMIT, ask, booted, copies_are_identical, has_status, in_sync, pairs, pid, processes_on,
+        },
+    },
     sparse_disks::{in_guest, space},
 };
 

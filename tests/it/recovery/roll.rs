@@ -5,7 +5,7 @@ use std::fs;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{Gate, boot, cluster, shows};
-use crate::{cluster::Cluster, tools::not_run};
+use crate::harness::{cluster::Cluster, tools::not_run};
 
 const SCRIPTS: &str = "node-roll.d";
 const STATUS: &str = "cluster roll --status";
@@ -88,7 +88,7 @@ fn a_new_master_continues_a_roll_and_repeats_no_script() {
     gate.is_reached();
     cluster.gnt("cluster roll --resume").exits(1).says(&["still running"]);
     cluster.devcluster(&["kill", "master"]).exits(0);
-    crate::cluster::wait_for("there is a new master", || cluster.gnt_at(3, STATUS).status.success());
+    crate::harness::cluster::wait_for("there is a new master", || cluster.gnt_at(3, STATUS).status.success());
     cluster.devcluster(&["start", "master"]).exits(0);
     gate.open();
     shows(&cluster, STATUS, "no unfinished roll");

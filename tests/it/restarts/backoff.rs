@@ -1,7 +1,7 @@
 //! The history of failed restarts: how it is shown, kept and forgotten.
 
 use super::{PRE, add, end_guest, gap_ms, is_back, restart_is, restart_jobs, waits_for};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 #[test]
 fn the_backoff_and_the_pause_survive_a_restart_of_the_master_and_a_restore() {

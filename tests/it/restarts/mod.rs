@@ -10,7 +10,7 @@ use std::fs;
 use muster_proto::v1;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 const PRE: &str = "instance-start-pre.d";
 

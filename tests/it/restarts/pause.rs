@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{add, end_guest, is_back, restarted, waits_for};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 fn info(cluster: &Cluster) -> Value {
     serde_json::from_str(&cluster.ok("cluster watcher info --json").stdout).unwrap()

@@ -6,7 +6,7 @@ use muster_proto::v1::{self, JobStatus};
 use rustix::process::{Signal, kill_process};
 
 use super::{PRE, gap_ms, is_back, restart_is, restart_jobs, restarted};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::{booted, cluster, copies_are_identical, has_status, in_sync, last_words, machines, pid},
     node_programs::{prefer, restart_node, wrapper},
@@ -113,7 +113,7 @@ fn a_guest_that_qemu_cannot_continue_has_crashed_and_is_restarted() {
     );
     restart_node(&cluster, 2, &prefer(&bin));
     cluster.ok("instance add -t mirror -n node2:node1 -s 8M -m 32M -o none -B on_failure=none web1");
-    let mut monitor = UnixStream::connect(crate::guests::monitor(&cluster, 2, "web1")).unwrap();
+    let mut monitor = UnixStream::connect(crate::harness::guests::monitor(&cluster, 2, "web1")).unwrap();
     let panic = r#"{"execute":"human-monitor-command","arguments":{"command-line":"o /b 0x505 1"}}"#;
     monitor.write_all(format!("{{\"execute\":\"qmp_capabilities\"}}{panic}").as_bytes()).unwrap();
     has_status(&cluster, "web1", "ERROR_crashed");

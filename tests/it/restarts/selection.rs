@@ -5,7 +5,7 @@ use std::fs;
 use muster_proto::v1::JobStatus;
 
 use super::{PRE, add, end_guest, is_back, restart_jobs, restarted, set_state, waits_for};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::has_status,
 };

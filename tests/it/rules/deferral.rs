@@ -6,7 +6,7 @@ use muster_core::engine::RUNNING_MAX;
 use muster_proto::v1::{ErrorKind, JobStatus};
 
 use super::{POST, PRE, cluster_with_web1, lines, modify};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 /// Installs a script that counts its runs in `asked`, and defers until the file `open` exists.
 fn window(cluster: &Cluster, node: u32, policy: &str) {

@@ -3,7 +3,7 @@
 use muster_proto::v1;
 
 use super::{POST, PRE, cluster_with_web1, modify};
-use crate::dumps::dump_body;
+use crate::harness::dumps::dump_body;
 
 #[test]
 fn r1_every_kind_of_failure_denies_and_all_are_named() {

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::{cluster_with_web1, lines};
 use crate::{
-    cluster::{Cluster, wait_for},
     first_steps::answering,
+    harness::cluster::{Cluster, wait_for},
 };
 
 const DESTROY: &str = "effect-destroy-data-pre.d";

@@ -5,8 +5,10 @@ use muster_proto::v1::operation_service_client::OperationServiceClient;
 use muster_tests::rpc;
 
 use super::{PRE, cluster_with_web1, modify};
-use crate::cluster::{Cluster, run};
-use crate::dumps::Dump;
+use crate::harness::{
+    cluster::{Cluster, run},
+    dumps::Dump,
+};
 
 #[test]
 fn e1_names_are_prefixed_and_values_are_plain_text() {

@@ -3,8 +3,7 @@
 use muster_proto::v1;
 
 use super::{PRE, cluster_with_web1, modify};
-use crate::ask::warnings;
-use crate::dumps::dump_body;
+use crate::harness::{ask::warnings, dumps::dump_body};
 
 #[test]
 fn r9_an_error_ends_the_directory_even_if_its_script_leaves_a_process_behind() {

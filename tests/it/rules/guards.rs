@@ -4,9 +4,11 @@ use muster_proto::v1::JobStatus;
 
 use super::{cluster_with_web1, reach::full_listener};
 use crate::{
-    ask::is_ended,
     certificates::remote,
-    cluster::{Cluster, run, wait_for},
+    harness::{
+        ask::is_ended,
+        cluster::{Cluster, run, wait_for},
+    },
 };
 
 const PLACE: &str = "instance-place.d";

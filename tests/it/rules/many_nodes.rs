@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use muster_proto::v1;
 
 use super::{lines, open_gate, runs, waiting_script};
-use crate::ask::warnings;
-use crate::cluster::{Cluster, wait_for};
-use crate::retry::Masters;
+use crate::harness::{
+    ask::warnings,
+    cluster::{Cluster, wait_for},
+    retry::Masters,
+};
 
 const PRE: &str = "node-remove-pre.d";
 

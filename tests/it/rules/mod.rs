@@ -17,7 +17,7 @@ mod reach;
 mod redelivery;
 mod restart;
 
-use crate::cluster::{Cluster, Output};
+use crate::harness::cluster::{Cluster, Output};
 
 /// node1 to node3 and web1 on node2 with node3 as secondary, down.
 fn cluster_with_web1() -> Cluster {
@@ -45,7 +45,7 @@ fn waiting_script(cluster: &Cluster, mark: &str) -> String {
 #[track_caller]
 fn runs(cluster: &Cluster, mark: &str) {
     let path = cluster.dir().join(format!("{mark}.runs"));
-    crate::cluster::wait_for("the script runs", || path.exists());
+    crate::harness::cluster::wait_for("the script runs", || path.exists());
 }
 
 /// Lets the scripts of [`waiting_script`] end.

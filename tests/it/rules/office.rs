@@ -1,6 +1,6 @@
 //! R3: a node that has seen a newer master refuses the older one, which gives way when most nodes do.
 
-use crate::cluster::{Cluster, run, start, wait_for};
+use crate::harness::cluster::{Cluster, run, start, wait_for};
 
 /// Somebody takes the master's host for lost, and makes a new cluster of a backup on another one. It was merely cut off.
 #[test]

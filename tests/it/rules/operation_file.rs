@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{POST, PRE, cluster_with_web1, lines};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 fn keep_files(cluster: &Cluster, node: u32, directory: &str) {
     cluster.script(

@@ -3,9 +3,7 @@
 use muster_proto::v1;
 
 use super::{POST, cluster_with_web1, modify, open_gate, runs, waiting_script};
-use crate::ask::warnings;
-use crate::cluster::wait_for;
-use crate::dumps::dump_body;
+use crate::harness::{ask::warnings, cluster::wait_for, dumps::dump_body};
 
 #[test]
 fn r7_a_failed_post_script_is_only_logged() {

@@ -8,8 +8,10 @@ use muster_proto::v1;
 use rustix::net::{AddressFamily, SocketType, bind, listen, socket, sockopt};
 
 use super::{PRE, cluster_with_web1, modify, runs, waiting_script};
-use crate::ask::warnings;
-use crate::cluster::{Cluster, wait_until};
+use crate::harness::{
+    ask::warnings,
+    cluster::{Cluster, wait_until},
+};
 
 /// All waits of the design for one silent node (connect, ping, keep-alive, reconnect, probe) with much slack for a busy machine.
 const GIVEN_UP_LIMIT: Duration = Duration::from_secs(60);

@@ -4,9 +4,13 @@ use muster_core::engine::BACKLOG_RUNS_MAX;
 use muster_proto::v1;
 
 use super::{POST, cluster_with_web1, lines, modify, open_gate, runs, waiting_script};
-use crate::cluster::{Cluster, wait_for};
-use crate::retry::Masters;
-use crate::web::{metrics::checked_metrics, serve};
+use crate::{
+    harness::{
+        cluster::{Cluster, wait_for},
+        retry::Masters,
+    },
+    web::{metrics::checked_metrics, serve},
+};
 
 const START: &str = "instance-start-post.d";
 

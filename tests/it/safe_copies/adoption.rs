@@ -1,7 +1,7 @@
 //! The comparison of a restored configuration with the nodes, with simulated guests.
 
 use super::{add, all_answer, back_up, power_off, restore, shows};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::disk_file,
 };

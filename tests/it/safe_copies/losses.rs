@@ -1,7 +1,7 @@
 //! The loss of a replica is recorded whatever holds the queue.
 
 use super::{kill_qemu, mirrored, power_off, shows, write};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 fn lose_replica(cluster: &Cluster) {
     kill_qemu(cluster, 3);
@@ -30,7 +30,7 @@ fn a_job_that_holds_the_instance_neither_delays_nor_reverts_the_loss() {
     let script = format!("touch {0}; while [ -e {0} ]; do sleep 0.1; done", gate.display());
     cluster.script(1, "instance-modify-pre.d", "wait", &script);
     let job = cluster.submit("instance modify -B vcpus=2 web1");
-    crate::cluster::wait_for("the hook runs", || gate.exists());
+    crate::harness::cluster::wait_for("the hook runs", || gate.exists());
     cluster.ok("cluster queue drain");
     lose_replica(&cluster);
     std::fs::remove_file(gate).unwrap();

@@ -11,8 +11,10 @@ use rustix::process::{Signal, kill_process};
 use serde_json::json;
 
 use crate::{
-    cluster::{Cluster, wait_for},
-    guests::{self, processes_on},
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests::{self, processes_on},
+    },
     io_errors::Monitor,
 };
 

@@ -1,7 +1,7 @@
 //! Real guests under a restored configuration.
 
 use super::{add, all_answer, back_up, byte, kill_qemu, mirrored, power_off, restore, shows, write};
-use crate::{
+use crate::harness::{
     cluster::Cluster,
     guests::{has_status, in_sync, machines, pairs, pid},
 };

@@ -3,7 +3,7 @@
 use std::{fs, path::PathBuf};
 
 use super::{byte, mirrored, power_off, shows};
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::{disk_file, has_status, pairs},
 };

@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::MetadataExt, path::Path, process::Command};
 
-use crate::{
+use crate::harness::{
     cluster::{Cluster, run},
     guests::{ask, booted, cluster, copies_are_identical, disk_file, in_sync, isolated_cluster, pairs},
     tools::not_run,

@@ -1,7 +1,7 @@
 //! The audit trail across a change of master.
 
 use super::{ADD, Member, raw::Port, take_over};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 #[test]
 fn the_trail_says_who_did_what_and_survives_a_takeover() {

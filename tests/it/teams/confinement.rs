@@ -3,7 +3,7 @@
 use muster_proto::v1::JobStatus;
 
 use super::{ADD, Member};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 #[test]
 fn a_team_cannot_reach_the_host() {

@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 use tonic::Code;
 
 use super::{ADD, Member, raw::Port};
-use crate::cluster::{Cluster, run};
+use crate::harness::cluster::{Cluster, run};
 
 #[test]
 fn every_kind_of_revocation_ends_an_open_stream() {
@@ -28,7 +28,7 @@ fn every_kind_of_revocation_ends_an_open_stream() {
     cluster.ok("token remove d ci");
     cluster.ok("cluster queue undrain");
     let token = cluster.ok("token add d short --expires 1s").stdout;
-    crate::cluster::wait_for("its expiry", || {
+    crate::harness::cluster::wait_for("its expiry", || {
         port.call(token.trim(), "/muster.v1.QueryService/GetCluster", Vec::new())
             .1
             .contains("d/short expired at")
@@ -71,12 +71,14 @@ fn a_token_has_its_own_rights_on_a_standby_and_over_tls() {
 #[test]
 fn a_unix_group_has_grants_and_the_kernel_names_the_login_user() {
     if !rustix::process::geteuid().is_root() || !run(with_login_user("true")).stderr.is_empty() {
-        return crate::tools::not_run("another login user: this needs root and a kernel with auditing");
+        return crate::harness::tools::not_run(
+            "another login user: this needs root and a kernel with auditing",
+        );
     }
     let cluster = Cluster::with(&["--nodes", "2", "--masters", "2"]);
     cluster.ok("project add blue");
     let program = cluster.dir().join("gnt");
-    fs::copy(crate::cluster::devcluster_program().with_file_name("gnt"), &program).unwrap();
+    fs::copy(crate::harness::cluster::devcluster_program().with_file_name("gnt"), &program).unwrap();
     for node in [1, 2] {
         let socket = cluster.node_dir(node).join("run/master.sock");
         for (path, mode) in socket.ancestors().zip([0o666, 0o755, 0o755, 0o755]) {
@@ -111,15 +113,18 @@ fn with_login_user(line: &str) -> Command {
 
 mod long {
     use crate::{
-        cluster::{Cluster, wait_for},
         copy_failures::released_programs,
+        harness::cluster::{Cluster, wait_for},
     };
 
     #[test]
     fn release_0_2_0_never_gets_to_ignore_a_scope() {
         let cluster = Cluster::of_build(&released_programs(), &["--nodes", "3", "--masters", "3"], |_| {});
         let holder = super::Member { cluster: &cluster, token: format!("muster_{}", "0".repeat(64)) };
-        assert_eq!(crate::cluster::run(holder.command("node list")).says(&["muster-forwarded"]).stdout, "");
+        assert_eq!(
+            crate::harness::cluster::run(holder.command("node list")).says(&["muster-forwarded"]).stdout,
+            ""
+        );
         let upgrade = |daemon| ["kill", "start"].map(|verb| cluster.devcluster(&[verb, daemon]).exits(0));
         drop(["node1", "node2", "master2", "master"].map(upgrade));
         if cluster.ok("cluster getmaster").stdout.trim() == "node3" {

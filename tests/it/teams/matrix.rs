@@ -13,7 +13,7 @@ use prost::Message;
 use tonic::Code;
 
 use super::{ADD, Member, raw::Port};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// It is in every name and text of the owner's project.
 const MARKER: &str = "crimson";

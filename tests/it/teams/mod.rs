@@ -10,7 +10,7 @@ mod results;
 
 use std::process::Command;
 
-use crate::cluster::{Cluster, Output, run};
+use crate::harness::cluster::{Cluster, Output, run};
 
 const ADD: &str = "instance add -t file -s 1M -m 64M -o none --no-start";
 
@@ -56,7 +56,7 @@ impl<'a> Member<'a> {
 /// Kills the master on node1, and waits for its successor.
 pub(crate) fn take_over(cluster: &Cluster) {
     cluster.devcluster(&["kill", "master"]).exits(0);
-    crate::cluster::wait_for("another master", || {
+    crate::harness::cluster::wait_for("another master", || {
         let master = cluster.gnt_at(2, "cluster getmaster").stdout;
         ["node2", "node3"].contains(&master.trim())
     });

@@ -5,7 +5,7 @@ use std::fs;
 use muster_proto::v1::JobStatus;
 
 use super::{ADD, Member, take_over};
-use crate::cluster::{Cluster, start, wait_for};
+use crate::harness::cluster::{Cluster, start, wait_for};
 
 /// Submits creations from as many processes at once.
 fn submit(team: &Member<'_>, prefix: &str, count: u32) -> Vec<u64> {

@@ -11,7 +11,7 @@ use tonic::{
     transport::Channel,
 };
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

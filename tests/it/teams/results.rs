@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::Member;
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 const ADD: &str = "instance add -t file -s 8M -m 128M --no-start";
 

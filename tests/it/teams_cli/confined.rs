@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{EMPTY_LOG, Holder, certificate, parsed};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 const LIFE_CYCLE: &str = "\
     instance add -o none web1

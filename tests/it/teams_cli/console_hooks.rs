@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{EMPTY_LOG, Holder};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 const DIRECTORY: &str = "instance-console-pre.d";
 const LOG: &str = "instance console --log web1";

@@ -9,7 +9,7 @@ use std::{
 use serde_json::json;
 
 use super::{EMPTY_LOG, Holder, certificate};
-use crate::cluster::{Cluster, run, wait_for};
+use crate::harness::cluster::{Cluster, run, wait_for};
 
 fn example(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples/hooks").join(name)

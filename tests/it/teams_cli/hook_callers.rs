@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{Holder, parsed};
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 #[test]
 fn e7_hooks_of_both_versions_get_the_caller_and_the_project() {

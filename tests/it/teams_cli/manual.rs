@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::cluster::{Cluster, run};
+use crate::harness::cluster::{Cluster, run};
 
 #[test]
 fn the_manual_sets_up_a_second_team_in_at_most_six_commands() {

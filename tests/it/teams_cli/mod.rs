@@ -11,7 +11,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Output, run};
+use crate::harness::cluster::{Cluster, Output, run};
 
 /// The output of `console --log` for a simulated guest, once access was allowed.
 const EMPTY_LOG: &[&str] = &["has no log of"];

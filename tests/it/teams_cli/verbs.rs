@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::{Holder, command, parsed};
-use crate::cluster::{Cluster, start};
+use crate::harness::cluster::{Cluster, start};
 
 #[test]
 fn projects_are_added_filled_changed_and_removed() {
@@ -97,7 +97,7 @@ fn the_audit_trail_is_filtered_and_paged() {
     alice.gnt("node list").exits(1);
     alice.ok("instance add -t diskless -o none web1");
     let actions = |flags: &str| cluster.ok(&format!("cluster audit --no-headers -o action {flags}"));
-    crate::cluster::wait_for("both entries", || actions("--user alice").stdout.lines().count() == 2);
+    crate::harness::cluster::wait_for("both entries", || actions("--user alice").stdout.lines().count() == 2);
     for flags in ["--project shop --action instance", "--target web1", "--text WEB1 --since 1h"] {
         assert_eq!(actions(flags).stdout, "OP_INSTANCE_ADD\n", "{flags}");
     }

@@ -4,7 +4,7 @@ use muster_proto::v1::JobStatus;
 
 use super::{add_user, http::Client};
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     web::{Web, serve},
 };
 

@@ -8,7 +8,7 @@ mod routes;
 mod sessions;
 mod single_sign_on;
 
-use crate::cluster::{Cluster, start};
+use crate::harness::cluster::{Cluster, start};
 
 /// Adds a stored user whose password is its name, with a grant such as `--role reader`.
 fn add_user(cluster: &Cluster, name: &str, grant: &str) {

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{http::Client, two_teams};
 use crate::{
-    cluster::{Cluster, Output, run, wait_for},
+    harness::cluster::{Cluster, Output, run, wait_for},
     web::{browser::Browser, serve},
 };
 

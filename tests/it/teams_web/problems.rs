@@ -7,7 +7,7 @@ use std::{
 
 use super::{http::Client, two_teams};
 use crate::{
-    cluster::{Cluster, wait_for},
+    harness::cluster::{Cluster, wait_for},
     web::serve,
 };
 

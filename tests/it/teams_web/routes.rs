@@ -8,7 +8,7 @@ use super::{
     two_teams,
 };
 use crate::{
-    cluster::{Cluster, devcluster_program, run},
+    harness::cluster::{Cluster, devcluster_program, run},
     web::{Web, serve, viewers::serve_with_viewers},
 };
 

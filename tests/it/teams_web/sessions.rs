@@ -4,8 +4,10 @@ use serde_json::json;
 
 use super::{add_token, add_user, http::Client, two_teams};
 use crate::{
-    cluster::{Cluster, wait_for},
-    guests,
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests,
+    },
     web::{ask, job_of, serve, serve_as},
 };
 

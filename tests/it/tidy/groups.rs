@@ -6,7 +6,7 @@ use super::{
     files::nothing_found,
     rules_shown::{HOOK_RULES, defined_in},
 };
-use crate::tools::not_run;
+use crate::harness::tools::not_run;
 
 /// A line of the output of `tests/groups/plan.awk`.
 struct Row {

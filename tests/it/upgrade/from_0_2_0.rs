@@ -10,7 +10,7 @@ use super::{
     recorded::Recorded,
     state::{SOON_S, works},
 };
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::copies_are_identical,
 };

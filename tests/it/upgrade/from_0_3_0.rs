@@ -14,7 +14,7 @@ use super::{
     state::SOON_S,
 };
 use crate::{
-    cluster::{Cluster, Output, run, start, wait_for},
+    harness::cluster::{Cluster, Output, run, start, wait_for},
     offsite::vault::has_fuse,
 };
 

@@ -8,7 +8,7 @@ use rustls::{
     server::WebPkiClientVerifier,
 };
 
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 /// Takes a node's place as release 5759b74 looks to this master: it has the node's certificate, and refuses the master's in the
 /// handshake. `real_releases` has the real one.

@@ -7,7 +7,7 @@ use super::{
     recorded::{lock_network, release_dir},
 };
 use crate::{
-    cluster::{Cluster, devcluster_program, run, start},
+    harness::cluster::{Cluster, devcluster_program, run, start},
     python::{python, tests_dir},
     tidy::files::{nothing_found, read, top},
 };

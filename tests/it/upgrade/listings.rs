@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{BEFORE_RAFT, recorded::Recorded};
-use crate::{cluster::wait_for, tidy::files::nothing_found};
+use crate::{harness::cluster::wait_for, tidy::files::nothing_found};
 
 /// Keys whose values are not stored data, and why they differ.
 const LIVE: &[&str] = &[

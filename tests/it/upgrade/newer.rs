@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::cluster::{Cluster, Output, wait_for};
+use crate::harness::cluster::{Cluster, Output, wait_for};
 
 const NEWER: &str = "{\"version\":99,\"of\":\"the future\"}\n";
 const UUID: &str = "00000000-0000-0000-0000-000000000001";

@@ -70,7 +70,7 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
 }
 
 mod long {
-    use crate::{cluster::Cluster, copy_failures::released_programs};
+    use crate::{copy_failures::released_programs, harness::cluster::Cluster};
 
     #[test]
     fn options_that_a_master_of_0_2_0_would_ignore_are_refused() {

@@ -19,9 +19,11 @@ use serde_json::Value;
 
 use super::BEFORE_RAFT;
 use crate::{
-    cluster::{Cluster, Output, run, start, wait_for, wait_until},
+    harness::{
+        cluster::{Cluster, Output, run, start, wait_for, wait_until},
+        tools::faketime,
+    },
     python::tests_dir,
-    tools::faketime,
 };
 
 /// The other tests of a release have finished with its addresses by then.

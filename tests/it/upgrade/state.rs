@@ -6,8 +6,10 @@ use serde_json::Value;
 
 use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, VERSION, listings::compare, recorded::Recorded};
 use crate::{
-    cluster::{Cluster, wait_for},
-    guests::disk_file,
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests::disk_file,
+    },
     restarts::{end_guest, is_back, restarted},
 };
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::tools::not_run;
+use crate::harness::tools::not_run;
 
 /// What a person would wait for; a page is there much earlier, but a guest may have to boot first.
 const SEE_LIMIT: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@ use muster_proto::v1::JobStatus;
 use serde_json::{Value, json};
 
 use super::{Web, job_of, pages, send, serve};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 fn get(web: &Web, path: &str, body: &Value) -> Value {
     let (status, text) = send(web, "GET", path, body);

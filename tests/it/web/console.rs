@@ -3,8 +3,10 @@
 use std::fs;
 
 use super::{browser::Browser, serve};
-use crate::cluster::{Cluster, wait_for};
-use crate::guests;
+use crate::harness::{
+    cluster::{Cluster, wait_for},
+    guests,
+};
 
 /// Passes when the file beside it is there.
 fn wait_for_file(cluster: &Cluster, node: u32, directory: &str, then: &str) -> std::path::PathBuf {

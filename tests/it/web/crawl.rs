@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs};
 
 use super::{browser::Browser, serve};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 const MARKUP: &str = "\"><img/src=x>";
 

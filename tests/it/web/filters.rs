@@ -5,8 +5,10 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::{ask, ganeti, request, serve};
-use crate::cluster::{Cluster, run};
-use crate::python::{python, tests_dir};
+use crate::{
+    harness::cluster::{Cluster, run},
+    python::{python, tests_dir},
+};
 
 /// Filters in Ganeti's syntax, with the instances that pass.
 const FILTERS: [(&str, &str); 12] = [

@@ -6,7 +6,7 @@ use muster_proto::v1::JobStatus;
 use serde_json::json;
 
 use super::{browser::Browser, pages, serve};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 fn cluster_with(nodes: u32, names: &[&str]) -> Cluster {
     let cluster = Cluster::up(nodes);

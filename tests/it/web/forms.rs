@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::{browser::Browser, pages, serve, serve_as};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 /// Presses a button on a page, and submits its form.
 #[track_caller]

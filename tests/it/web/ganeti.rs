@@ -8,9 +8,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{Web, ask, ganeti, htools_env, serve};
-use crate::cluster::{Cluster, run, start};
-use crate::guests;
-use crate::python::{python, tests_dir};
+use crate::{
+    harness::{
+        cluster::{Cluster, run, start},
+        guests,
+    },
+    python::{python, tests_dir},
+};
 
 /// Steps of Ganeti's tests that fail here, and why. This list may only get shorter.
 const FAILING: [(&str, &str); 1] =

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{ask, browser::Browser, serve_as};
-use crate::cluster::{Cluster, run};
+use crate::harness::cluster::{Cluster, run};
 
 #[test]
 fn the_same_address_goes_on_answering_after_a_change_of_master() {

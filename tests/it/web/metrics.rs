@@ -7,8 +7,10 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::{Web, ask, ganeti, serve};
-use crate::cluster::{Cluster, STATE_LIMIT, run, start, wait_until};
-use crate::python::tests_dir;
+use crate::{
+    harness::cluster::{Cluster, STATE_LIMIT, run, start, wait_until},
+    python::tests_dir,
+};
 
 /// A program of Debian's package of Prometheus.
 fn prometheus(ganeti: &Path, name: &str) -> Command {

@@ -29,9 +29,13 @@ use muster_proto::v1;
 use serde_json::{Value, json};
 
 pub(crate) use self::metrics::checked_metrics;
-use crate::cluster::{Cluster, STATE_LIMIT, devcluster_program, start, wait_until};
-use crate::python::{python, tests_dir};
-use crate::tools::not_run;
+use crate::{
+    harness::{
+        cluster::{Cluster, STATE_LIMIT, devcluster_program, start, wait_until},
+        tools::not_run,
+    },
+    python::{python, tests_dir},
+};
 
 /// Ends with its value.
 pub(crate) struct Web {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Web, ganeti, send, serve, serve_as};
 use crate::{
-    cluster::{Cluster, run},
+    harness::cluster::{Cluster, run},
     python::{python, tests_dir},
 };
 

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{Web, ask, serve};
 use crate::{
-    cluster::{Cluster, run, wait_for},
+    harness::cluster::{Cluster, run, wait_for},
     reload::request,
 };
 

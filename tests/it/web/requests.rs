@@ -7,8 +7,10 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::{ask, ganeti, serve};
-use crate::cluster::{Cluster, run};
-use crate::python::{python, tests_dir};
+use crate::{
+    harness::cluster::{Cluster, run},
+    python::{python, tests_dir},
+};
 
 /// What the server may have used of the memory after all that is done to it here.
 const MEMORY_KIB_MAX: u64 = 100 << 10;

@@ -5,7 +5,7 @@ use std::{fs, process::Command};
 use serde_json::json;
 
 use super::{ask, serve};
-use crate::cluster::{Cluster, run};
+use crate::harness::cluster::{Cluster, run};
 
 #[test]
 fn ganetis_combined_version_1_certificate_is_served_and_kept() {

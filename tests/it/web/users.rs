@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::{Web, ask, pages, serve};
-use crate::cluster::{Cluster, Output, start};
+use crate::harness::cluster::{Cluster, Output, start};
 
 fn user(cluster: &Cluster, line: &str, input: &str) -> Output {
     let config = cluster.dir().join("web/web.toml").display().to_string();

@@ -6,8 +6,10 @@ use serde_json::json;
 
 use super::{Web, browser::Browser, pages, serve};
 use crate::{
-    cluster::{Cluster, wait_for, wait_until},
-    guests::{self, BOOT_LIMIT},
+    harness::{
+        cluster::{Cluster, wait_for, wait_until},
+        guests::{self, BOOT_LIMIT},
+    },
     python::tests_dir,
 };
 

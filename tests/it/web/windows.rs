@@ -24,8 +24,10 @@ use tonic::{
 };
 
 use super::{pages, serve_as};
-use crate::cluster::{Cluster, run};
-use crate::python::{python, tests_dir};
+use crate::{
+    harness::cluster::{Cluster, run},
+    python::{python, tests_dir},
+};
 
 const WINDOWS: u32 = 200;
 

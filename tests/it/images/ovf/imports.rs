@@ -7,7 +7,7 @@ use std::{
 
 use super::{GANETI, VIRTUALBOX, appliance, uploads_are_deleted};
 use crate::{
-    cluster::{Cluster, run},
+    harness::cluster::{Cluster, run},
     images::files::{Files, MIB, assert_holds_content, first_disk, volume},
 };
 

@@ -4,7 +4,7 @@ mod imports;
 mod refusals;
 
 use super::files::{Files, stored};
-use crate::cluster::{Cluster, wait_for};
+use crate::harness::cluster::{Cluster, wait_for};
 
 const VMWARE: &str = include_str!("../../../fuzz/corpus/ovf/vmware.ovf");
 const VIRTUALBOX: &str = include_str!("../../../fuzz/corpus/ovf/virtualbox.ovf");

@@ -1,7 +1,7 @@
 //! Packages that are refused, and jobs that fail. Neither leaves anything behind.
 
 use super::{GANETI, appliance, uploads_are_deleted};
-use crate::{cluster::Cluster, images::files::Files};
+use crate::{harness::cluster::Cluster, images::files::Files};
 
 #[test]
 fn nothing_in_a_package_reaches_outside() {

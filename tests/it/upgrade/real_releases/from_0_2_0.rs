@@ -9,7 +9,7 @@ use super::{
     V0_2_0, V0_3_0, boot_id, keeps_writing, migrates_and_has_lost_nothing, old_gnt, programs, upgrade_host,
     with_writer,
 };
-use crate::{
+use crate::harness::{
     cluster::{Cluster, wait_for},
     guests::{booted, copies_are_identical, in_sync, last_ack, pid, processes, processes_on, records},
 };

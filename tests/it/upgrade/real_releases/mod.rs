@@ -13,14 +13,17 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, VERSION, incompatible::is_refused_and_named};
 use crate::{
-    ask,
     certificates::remote,
-    cluster::{Cluster, Output, run, start, wait_for},
-    guests::{
-        self, booted, copies_are_identical, give_guest, in_sync, last_ack, processes, records, writes_past,
+    harness::{
+        ask,
+        cluster::{Cluster, Output, run, start, wait_for},
+        guests::{
+            self, booted, copies_are_identical, give_guest, in_sync, last_ack, processes, records,
+            writes_past,
+        },
+        tools::lives,
     },
     python::tests_dir,
-    tools::lives,
 };
 
 const BUILD_LIMIT: Duration = Duration::from_secs(1500);

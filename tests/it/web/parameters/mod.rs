@@ -13,8 +13,10 @@ use serde_json::{Map, Value};
 use self::run::{JOB_OPTIONS, Runner};
 use self::table::Section;
 use super::{ganeti, serve};
-use crate::cluster::{self, Cluster};
-use crate::python::{python, tests_dir};
+use crate::{
+    harness::cluster::{self, Cluster},
+    python::{python, tests_dir},
+};
 
 const INSTANCES: &str = include_str!("instances.txt");
 const OTHERS: &str = include_str!("others.txt");

@@ -5,10 +5,14 @@ use std::process::Command;
 use muster_proto::v1::JobStatus;
 use serde_json::Value;
 
-use super::Documented;
-use super::table::{Check, Section, name_of};
-use crate::cluster::{self, Cluster};
-use crate::web::{Web, ask, job_of, request};
+use super::{
+    Documented,
+    table::{Check, Section, name_of},
+};
+use crate::{
+    harness::cluster::{self, Cluster},
+    web::{Web, ask, job_of, request},
+};
 
 /// The parameters that every job has. [`Runner::job_options`] tries them on each resource.
 pub(super) const JOB_OPTIONS: [&str; 7] =

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// How a script was run.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use std::{
 };
 
 use crate::{
-    cluster::{Cluster, run, start, wait_for},
+    harness::cluster::{Cluster, run, start, wait_for},
     python::tests_dir,
 };
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 pub(crate) use muster_devcluster::wait_until;
 
-use crate::tools::lives;
+use crate::harness::tools::lives;
 
 /// No command of a test takes longer; a wait that the design allows (15 s and some probes) is far below.
 const COMMAND_LIMIT: Duration = Duration::from_secs(120);

@@ -7,7 +7,7 @@ use muster_proto::v1::job_service_client::JobServiceClient;
 use muster_proto::v1::query_service_client::QueryServiceClient;
 use muster_tests::rpc;
 
-use crate::cluster::{Cluster, wait_until};
+use crate::harness::cluster::{Cluster, wait_until};
 
 /// A job of a test ends within this.
 const JOB_LIMIT: std::time::Duration = std::time::Duration::from_secs(120);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Output, run, start, wait_until};
+use crate::harness::cluster::{Cluster, Output, run, start, wait_until};
 
 /// A boot under the translator takes seconds, and much longer on a busy machine.
 pub(crate) const BOOT_LIMIT: Duration = Duration::from_secs(120);
@@ -139,7 +139,7 @@ fn machine_state(cluster: &Cluster, node: u32, instance: &str) -> String {
 /// Executes a QMP command; `None` if no QEMU answers on the socket.
 pub(crate) fn qmp(monitor: &Path, command: &str, arguments: Value) -> Option<Value> {
     let mut stream = UnixStream::connect(monitor).ok()?;
-    stream.set_read_timeout(Some(crate::cluster::STATE_LIMIT)).unwrap();
+    stream.set_read_timeout(Some(crate::harness::cluster::STATE_LIMIT)).unwrap();
     write!(
         stream,
         r#"{{"execute":"qmp_capabilities"}}{}"#,
@@ -158,7 +158,7 @@ pub(crate) fn qmp(monitor: &Path, command: &str, arguments: Value) -> Option<Val
 #[track_caller]
 pub(crate) fn has_status(cluster: &Cluster, instance: &str, status: &str) {
     let mut last = String::new();
-    let so = wait_until(crate::cluster::STATE_LIMIT, || {
+    let so = wait_until(crate::harness::cluster::STATE_LIMIT, || {
         last = cluster.instance(instance).status;
         last == status
     });

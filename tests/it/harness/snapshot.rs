@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::cluster::{Cluster, wait_until};
+use crate::harness::cluster::{Cluster, wait_until};
 
 /// The configuration and the files of nodes, in a form that prints well.
 #[derive(Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::cluster::run;
+use crate::harness::cluster::run;
 
 /// In the place of a directory; gone with its value.
 #[derive(Debug)]
