@@ -1,11 +1,13 @@
 //! Runs the tests in `tests/clients`: the API for programs, the Python package, Ansible and OpenTofu.
 
+mod python;
+
 use std::{fs, process::Command};
 
 use muster_core::refusal::Reason;
 
-use crate::{
-    harness::cluster::devcluster_program,
+use crate::harness::{
+    cluster::devcluster_program,
     python::{python, tests_dir},
 };
 

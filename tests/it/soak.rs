@@ -2,9 +2,10 @@
 
 use std::process::Command;
 
-use crate::{
-    harness::{cluster::devcluster_program, tools::not_run},
+use crate::harness::{
+    cluster::devcluster_program,
     python::{python, tests_dir},
+    tools::not_run,
 };
 
 /// Its first five rounds are of five different kinds.

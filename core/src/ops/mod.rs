@@ -26,7 +26,7 @@
 //!
 //! `docs/hooks/reference.md` is generated from the table; the test that compares them prints how to regenerate it. If the
 //! operation introduces a hook variable, also describe the variable in `core/src/reference/v2.rs` and pass it to a real
-//! script in `tests/it/hooks_two_way.rs`. A test enforces each.
+//! script in `tests/it/hooks/variables.rs`. A test enforces each.
 
 use serde::{Deserialize, Serialize};
 

@@ -6,14 +6,12 @@ use super::{
     guest::Guest,
     site::{MIRRORED, Site, Variant},
 };
-use crate::{
-    harness::{
-        cluster::{Cluster, run},
-        guests::folder,
-        node_programs::{prefer, restart_node, wrapper},
-        tools::not_run,
-    },
+use crate::harness::{
+    cluster::{Cluster, run},
+    guests::folder,
+    node_programs::{prefer, restart_node, wrapper},
     python::tests_dir,
+    tools::not_run,
 };
 
 /// Returns the commands that make a node preload the library into QEMU's programs.

@@ -15,8 +15,8 @@ use crate::{
         cluster::{Cluster, start, wait_for},
         guests::{has_status, in_sync, processes_on},
         node_programs::{is_online, prefer, qemu_10, restart_node, start_node},
+        python::tests_dir,
     },
-    python::tests_dir,
     recovery::is_protected,
 };
 

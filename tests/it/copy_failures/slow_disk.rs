@@ -18,9 +18,9 @@ use crate::{
     harness::{
         cluster::{run, wait_for},
         node_programs::{prefer, restart_node, wrapper},
+        python::tests_dir,
         tools::not_run,
     },
-    python::tests_dir,
 };
 
 /// More than two monitor commands may take: that of a step, and that of its undo.

@@ -9,7 +9,7 @@ use super::{
     gate::Gate,
     group::{Group, NODES},
 };
-use crate::{damaged_node::rewrite, harness::cluster::wait_for};
+use crate::{daemons::damaged_node::rewrite, harness::cluster::wait_for};
 
 /// A guest's state by the node that would run it.
 fn is_running(group: &Group, instance: &str) -> bool {

@@ -5,6 +5,7 @@ pub(crate) mod cluster;
 pub(crate) mod dumps;
 pub(crate) mod guests;
 pub(crate) mod node_programs;
+pub(crate) mod python;
 pub(crate) mod retry;
 pub(crate) mod small_disk;
 mod snapshot;

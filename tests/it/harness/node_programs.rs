@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
-use crate::{
-    harness::cluster::{Cluster, run, start, wait_for},
+use crate::harness::{
+    cluster::{Cluster, run, start, wait_for},
     python::tests_dir,
 };
 

@@ -3,8 +3,10 @@
 use std::process::Command;
 
 use crate::{
-    harness::cluster::{devcluster_program, run},
-    python::{python, tests_dir},
+    harness::{
+        cluster::{devcluster_program, run},
+        python::{python, tests_dir},
+    },
     web::ganeti,
 };
 

@@ -5,8 +5,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::{
-    harness::cluster::{Cluster, start},
-    python::{python, tests_dir},
+    harness::{
+        cluster::{Cluster, start},
+        python::{python, tests_dir},
+    },
     web::ganeti,
 };
 

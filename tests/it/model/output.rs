@@ -6,8 +6,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::{
-    harness::cluster::{Cluster, Output, run, start, wait_for},
+use crate::harness::{
+    cluster::{Cluster, Output, run, start, wait_for},
     python::python,
 };
 

@@ -9,8 +9,8 @@ use crate::{
     harness::{
         cluster::Cluster,
         guests::{monitor, qmp},
+        python::tests_dir,
     },
-    python::tests_dir,
     storage_lab::sh,
 };
 

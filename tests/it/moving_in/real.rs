@@ -17,8 +17,8 @@ use crate::{
     harness::{
         cluster::{Cluster, Running, run, wait_for},
         guests::qmp,
+        python::tests_dir,
     },
-    python::tests_dir,
     storage_lab::{self, sh},
 };
 

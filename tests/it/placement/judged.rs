@@ -5,8 +5,10 @@ use std::{fs, process::Command};
 use serde_json::Value;
 
 use crate::{
-    harness::cluster::{Output, devcluster_program, run},
-    python::{python, tests_dir},
+    harness::{
+        cluster::{Output, devcluster_program, run},
+        python::{python, tests_dir},
+    },
     web::{ganeti, htools_env},
 };
 

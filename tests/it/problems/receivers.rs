@@ -10,8 +10,8 @@ use std::{
 use serde_json::Value;
 
 use super::{Process, json_lines};
-use crate::{
-    harness::cluster::{Cluster, wait_for},
+use crate::harness::{
+    cluster::{Cluster, wait_for},
     python::{python, tests_dir},
 };
 

@@ -2,12 +2,10 @@
 
 use std::{fs::File, process::Command, thread, time::Duration};
 
-use crate::{
-    harness::{
-        cluster::{Output, start, wait_until},
-        tools::not_run,
-    },
+use crate::harness::{
+    cluster::{Output, start, wait_until},
     python::tests_dir,
+    tools::not_run,
 };
 
 /// For anything, including the boot of a host or of Linux in a guest.

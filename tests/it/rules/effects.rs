@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{cluster_with_web1, lines};
 use crate::{
-    first_steps::answering,
+    commands::first_steps::answering,
     harness::cluster::{Cluster, wait_for},
 };
 

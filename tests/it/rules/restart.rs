@@ -3,7 +3,7 @@
 use muster_proto::v1;
 
 use super::{PRE, cluster_with_web1, open_gate, runs, waiting_script};
-use crate::{harness::dumps::dump_body, keeper::kill_keeper};
+use crate::{harness::dumps::dump_body, hooks::supervisor::kill_keeper};
 
 #[test]
 fn r8_a_lost_pre_run_is_repeated_with_the_same_environment() {

@@ -10,8 +10,7 @@ use serde_json::json;
 
 use super::{http::Client, two_teams};
 use crate::{
-    harness::cluster::Cluster,
-    python::tests_dir,
+    harness::{cluster::Cluster, python::tests_dir},
     web::{Web, browser::Browser, serve},
 };
 

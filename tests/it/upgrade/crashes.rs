@@ -11,8 +11,8 @@ use std::{
 use rusqlite::Connection;
 
 use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, VERSION, recorded::unpack};
-use crate::{
-    harness::cluster::{devcluster_program, run, wait_for},
+use crate::harness::{
+    cluster::{devcluster_program, run, wait_for},
     python::tests_dir,
 };
 

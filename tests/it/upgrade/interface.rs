@@ -7,8 +7,10 @@ use super::{
     recorded::{lock_network, release_dir},
 };
 use crate::{
-    harness::cluster::{Cluster, devcluster_program, run, start},
-    python::{python, tests_dir},
+    harness::{
+        cluster::{Cluster, devcluster_program, run, start},
+        python::{python, tests_dir},
+    },
     tidy::files::{nothing_found, read, top},
 };
 

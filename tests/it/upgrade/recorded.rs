@@ -18,12 +18,10 @@ use rustix::time::{ClockId, clock_gettime};
 use serde_json::Value;
 
 use super::BEFORE_RAFT;
-use crate::{
-    harness::{
-        cluster::{Cluster, Output, run, start, wait_for, wait_until},
-        tools::faketime,
-    },
+use crate::harness::{
+    cluster::{Cluster, Output, run, start, wait_for, wait_until},
     python::tests_dir,
+    tools::faketime,
 };
 
 /// The other tests of a release have finished with its addresses by then.

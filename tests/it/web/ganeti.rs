@@ -8,11 +8,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{Web, ask, ganeti, htools_env, serve};
-use crate::{
-    harness::{
-        cluster::{Cluster, run, start},
-        guests,
-    },
+use crate::harness::{
+    cluster::{Cluster, run, start},
+    guests,
     python::{python, tests_dir},
 };
 

@@ -7,8 +7,8 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::{Web, ask, ganeti, serve};
-use crate::{
-    harness::cluster::{Cluster, STATE_LIMIT, run, start, wait_until},
+use crate::harness::{
+    cluster::{Cluster, STATE_LIMIT, run, start, wait_until},
     python::tests_dir,
 };
 

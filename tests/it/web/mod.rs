@@ -29,12 +29,10 @@ use muster_proto::v1;
 use serde_json::{Value, json};
 
 pub(crate) use self::metrics::checked_metrics;
-use crate::{
-    harness::{
-        cluster::{Cluster, STATE_LIMIT, devcluster_program, start, wait_until},
-        tools::not_run,
-    },
+use crate::harness::{
+    cluster::{Cluster, STATE_LIMIT, devcluster_program, start, wait_until},
     python::{python, tests_dir},
+    tools::not_run,
 };
 
 /// Ends with its value.

@@ -5,8 +5,8 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::{Web, ganeti, send, serve, serve_as};
-use crate::{
-    harness::cluster::{Cluster, run},
+use crate::harness::{
+    cluster::{Cluster, run},
     python::{python, tests_dir},
 };
 

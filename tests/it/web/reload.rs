@@ -6,8 +6,8 @@ use serde_json::json;
 
 use super::{Web, ask, serve};
 use crate::{
+    daemons::reload::request,
     harness::cluster::{Cluster, run, wait_for},
-    reload::request,
 };
 
 fn anonymous(web: &Web) -> (u16, String) {

@@ -5,11 +5,9 @@ use std::{fs, path::PathBuf};
 use serde_json::json;
 
 use super::{Web, browser::Browser, pages, serve};
-use crate::{
-    harness::{
-        cluster::{Cluster, wait_for, wait_until},
-        guests::{self, BOOT_LIMIT},
-    },
+use crate::harness::{
+    cluster::{Cluster, wait_for, wait_until},
+    guests::{self, BOOT_LIMIT},
     python::tests_dir,
 };
 

@@ -24,8 +24,8 @@ use tonic::{
 };
 
 use super::{pages, serve_as};
-use crate::{
-    harness::cluster::{Cluster, run},
+use crate::harness::{
+    cluster::{Cluster, run},
     python::{python, tests_dir},
 };
 

@@ -21,9 +21,9 @@ use crate::{
             self, booted, copies_are_identical, give_guest, in_sync, last_ack, processes, records,
             writes_past,
         },
+        python::tests_dir,
         tools::lives,
     },
-    python::tests_dir,
 };
 
 const BUILD_LIMIT: Duration = Duration::from_secs(1500);

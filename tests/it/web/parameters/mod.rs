@@ -13,8 +13,8 @@ use serde_json::{Map, Value};
 use self::run::{JOB_OPTIONS, Runner};
 use self::table::Section;
 use super::{ganeti, serve};
-use crate::{
-    harness::cluster::{self, Cluster},
+use crate::harness::{
+    cluster::{self, Cluster},
     python::{python, tests_dir},
 };
 

@@ -135,7 +135,7 @@ fn oversize_files_are_refused_by_their_size() {
 
 #[test]
 fn the_manual_states_the_limits_that_the_code_has() {
-    let page = include_str!("../../docs/reference/limits.md").replace(',', "");
+    let page = include_str!("../../../docs/reference/limits.md").replace(',', "");
     for (what, limit) in [
         ("tags of one object", muster_core::tags::TAGS_MAX.to_string()),
         ("`--reason`", format!("{} bytes", muster_proto::convert::operation::REASON_BYTES_MAX)),

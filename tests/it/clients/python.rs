@@ -1,25 +1,16 @@
 //! A client that was not written here: `tests/python/muster_client.py`, on the gRPC library of another language.
-//!
-//! `deploy/test.sh` makes its Python environment in `tests/.cache/venv`.
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::harness::cluster::{Cluster, run};
-
-pub(crate) fn tests_dir() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-}
-
-pub(crate) fn python() -> PathBuf {
-    let python = tests_dir().join(".cache/venv/bin/python");
-    assert!(python.exists(), "{} is missing: deploy/test.sh makes it", python.display());
-    python
-}
+use crate::harness::{
+    cluster::{Cluster, run},
+    python::{python, tests_dir},
+};
 
 /// How the client finds the master and learns the protocol.
 struct Way<'a> {

@@ -16,7 +16,7 @@ struct Site(TempDir);
 impl Site {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        crate::examples::install(dir.path());
+        crate::hooks::examples::install(dir.path());
         let date = dir.path().join("date");
         fs::write(&date, "#!/bin/sh\nexec /bin/date -u -d \"$FAKE_NOW\" \"$@\"\n").unwrap();
         fs::set_permissions(date, fs::Permissions::from_mode(0o755)).unwrap();
@@ -51,7 +51,10 @@ impl Site {
 
     fn allow(&self, file: &[u8], name: &str) -> Output {
         fs::write(self.path().join("allowed-instances"), file).unwrap();
-        self.run(ALLOW, &[("GANETI_OPERATION_PATH", &crate::examples::creation_file(self.path(), name))])
+        self.run(
+            ALLOW,
+            &[("GANETI_OPERATION_PATH", &crate::hooks::examples::creation_file(self.path(), name))],
+        )
     }
 
     #[track_caller]

@@ -5,7 +5,7 @@ use std::{fs, path::Path, process::Command};
 use serde_json::{Value, json};
 
 use crate::{
-    as_typed::json_of,
+    commands::as_typed::json_of,
     harness::cluster::{Cluster, devcluster_program, run},
 };
 

@@ -11,11 +11,11 @@ use std::{
 use serde_json::Value;
 
 use crate::{
-    corpus,
     harness::{
         cluster::{Cluster, Output, run, start, wait_for},
         tools::not_run,
     },
+    hooks::corpus,
 };
 
 /// Scripts are tried at the lowest priority: beside other tests they get next to nothing.

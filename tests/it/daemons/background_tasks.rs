@@ -6,9 +6,9 @@ use crate::{
     harness::{
         ask,
         cluster::{Cluster, run, wait_for},
+        python::tests_dir,
         tools::lives,
     },
-    python::tests_dir,
     web::{checked_metrics, serve},
 };
 

@@ -1,0 +1,14 @@
+//! Hook points, hook sets, the `gnt-hooks` commands and the example scripts. `rules` has the numbered hook rules.
+
+mod checks;
+mod corpus;
+mod example_files;
+mod examples;
+mod history;
+mod insight;
+mod points;
+mod rehearse;
+mod server;
+pub(crate) mod supervisor;
+mod sync;
+mod variables;
