@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::tasks;
 use crate::{
-    calls::{BackupCall, BackupImage, Call, Image, MasterCall, NodeCall, Output, RemoteTask},
+    calls::{BackupCall, BackupImage, Call, CopyEndpoint, MasterCall, NodeCall, Output, RemoteTask},
     edit::Edit,
     model::{
         Cluster, Export, Instance,
@@ -61,7 +61,7 @@ fn read_by<'a>(cluster: &'a Cluster, call: &Call) -> Vec<&'a Export> {
             NodeCall::Backup(BackupCall::Remote { task: RemoteTask::Upload { directory, name, .. }, .. }),
         )
         | Call::Master(MasterCall::CopyImage {
-            from: Image::Backup(BackupImage::Layer { directory, name, .. }),
+            from: CopyEndpoint::Backup(BackupImage::Layer { directory, name, .. }),
             ..
         }) => generations(directory, std::slice::from_ref(name)),
         Call::Node(..) | Call::Master(_) => Vec::new(),

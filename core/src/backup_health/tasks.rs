@@ -34,7 +34,7 @@ pub struct Next {
 }
 
 #[derive(Debug)]
-pub struct Task {
+pub struct BackupTask {
     pub key: TaskKey,
     pub instance: Option<InstanceName>,
     pub remote: Option<RemoteName>,
@@ -56,7 +56,7 @@ struct Survey<'a> {
 }
 
 /// Lists the backups of all schedules.
-pub fn scheduled(cluster: &Cluster, now_ms: u64) -> Vec<Task> {
+pub fn scheduled(cluster: &Cluster, now_ms: u64) -> Vec<BackupTask> {
     if cluster.backup_schedules.is_empty() {
         return Vec::new();
     }
@@ -69,7 +69,7 @@ pub fn scheduled(cluster: &Cluster, now_ms: u64) -> Vec<Task> {
 }
 
 /// Lists the uploads, the drills and the upkeep of remotes. Checks and drills that users have started are among them.
-pub fn offsite(cluster: &Cluster, now_ms: u64, started: &BTreeSet<&TaskKey>) -> Vec<Task> {
+pub fn offsite(cluster: &Cluster, now_ms: u64, started: &BTreeSet<&TaskKey>) -> Vec<BackupTask> {
     let has_drills = cluster.backup_schedules.values().any(|it| it.drills.is_some());
     if cluster.offsite.is_empty() && !has_drills && started.is_empty() {
         return Vec::new();
@@ -111,11 +111,11 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns a task that is not due.
-    fn task(&self, key: TaskKey, instance: Option<&InstanceName>, last_ms: Option<u64>) -> Task {
+    fn task(&self, key: TaskKey, instance: Option<&InstanceName>, last_ms: Option<u64>) -> BackupTask {
         // The failure of any other kind only says why the task is still due.
         let is_evidence = matches!(key.kind, TaskKind::Check | TaskKind::Drill);
         let fault = if is_evidence { self.failure(&key) } else { None };
-        Task {
+        BackupTask {
             remote: key.remote.clone(),
             key,
             instance: instance.cloned(),
@@ -130,7 +130,7 @@ impl<'a> Survey<'a> {
         self.cluster.offsite.failure(key).map(|it| format!("job {}: {}", it.job, it.error))
     }
 
-    fn due(&self, mut task: Task, due_ms: u64, next: impl FnOnce() -> Next) -> Task {
+    fn due(&self, mut task: BackupTask, due_ms: u64, next: impl FnOnce() -> Next) -> BackupTask {
         task.due_ms = Some(due_ms);
         if due_ms <= self.now_ms {
             task.next = Some(Box::new(next()));
@@ -144,7 +144,7 @@ impl<'a> Survey<'a> {
         if last_ms > self.now_ms + DAY_MS { self.now_ms } else { last_ms + period_ms }
     }
 
-    fn backup(&self, name: &ScheduleName, schedule: &BackupSchedule, instance: &Instance) -> Task {
+    fn backup(&self, name: &ScheduleName, schedule: &BackupSchedule, instance: &Instance) -> BackupTask {
         let is_own = |export: &&Export| {
             export.node == schedule.node
                 && export.generation.as_ref().is_some_and(|it| it.schedule.as_ref() == Some(name))
@@ -174,7 +174,7 @@ impl<'a> Survey<'a> {
         })
     }
 
-    fn check(&self, remote: &Remote, started: &BTreeSet<&TaskKey>) -> Option<Task> {
+    fn check(&self, remote: &Remote, started: &BTreeSet<&TaskKey>) -> Option<BackupTask> {
         let mut task =
             self.task(TaskKey::new(TaskKind::Check, &remote.name, None), None, remote.state.checked_ms);
         if let Some(damage) = &remote.state.damage {
@@ -187,7 +187,7 @@ impl<'a> Survey<'a> {
         (task.last_ms.is_some() || task.fault.is_some() || started.contains(&task.key)).then_some(task)
     }
 
-    fn upkeep(&self, remote: &Remote) -> Vec<Task> {
+    fn upkeep(&self, remote: &Remote) -> Vec<BackupTask> {
         if remote.is_read_only {
             return Vec::new();
         }
@@ -226,7 +226,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns the upload of an owner's newest pending generation. The older ones follow.
-    fn upload(&self, owner: Uuid, name: &InstanceName, remote: &Remote) -> Option<Task> {
+    fn upload(&self, owner: Uuid, name: &InstanceName, remote: &Remote) -> Option<BackupTask> {
         let is_pending =
             |it: &&Export| it.pending_upload() == Some(remote.uuid) && !it.is_missing && !it.is_damaged;
         let own = self.generations_of(owner);
@@ -268,7 +268,7 @@ impl<'a> Survey<'a> {
         }))
     }
 
-    fn uploads(&self, remote: &Remote) -> Vec<Task> {
+    fn uploads(&self, remote: &Remote) -> Vec<BackupTask> {
         // A removed instance keeps the name of its backups.
         let mut names =
             BTreeMap::from_iter(self.generations.iter().map(|(owner, all)| (*owner, &all[0].instance)));
@@ -288,11 +288,11 @@ impl<'a> Survey<'a> {
 
     fn schedule_drill(
         &self,
-        task: Task,
+        task: BackupTask,
         instance: &Instance,
         schedule: &'a BackupSchedule,
         drills: &Drills,
-    ) -> Task {
+    ) -> BackupTask {
         let Some(reader) = self.reader(instance, schedule) else { return task };
         let due_ms = match self.cluster.offsite.proof(instance.uuid) {
             Some(proof)
@@ -326,7 +326,7 @@ impl<'a> Survey<'a> {
         })
     }
 
-    fn drills(&self, started: &BTreeSet<&TaskKey>) -> Vec<Task> {
+    fn drills(&self, started: &BTreeSet<&TaskKey>) -> Vec<BackupTask> {
         let mut schedules = Vec::from_iter(
             self.cluster.backup_schedules.values().filter_map(|it| Some((it, it.drills.as_ref()?))),
         );

@@ -86,7 +86,7 @@ impl AliveJobs {
 /// The location at which a disk image is read or written.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "image")]
-pub enum Image {
+pub enum CopyEndpoint {
     Disk {
         #[serde(with = "compact")]
         disk: VolumeRef,
@@ -107,10 +107,10 @@ pub enum MasterCall {
     CopyImage {
         /// The node that has it.
         from_node: NodeName,
-        from: Image,
+        from: CopyEndpoint,
         /// The node that gets it.
         to_node: NodeName,
-        to: Image,
+        to: CopyEndpoint,
     },
     /// Copies an uploaded image to a node from any node that has it, unless the node has an intact copy already.
     ImageFetch {
@@ -454,15 +454,15 @@ impl MasterCall {
         match self {
             MasterCall::CopyImage { from_node, from, to_node, to } => {
                 let what = match (from, to) {
-                    (_, Image::Export { name, .. }) => format!("export disk {}", disk_of_image(name)),
-                    (Image::Backup(BackupImage::Changes { disk, .. }), Image::Disk { .. }) => {
+                    (_, CopyEndpoint::Export { name, .. }) => format!("export disk {}", disk_of_image(name)),
+                    (CopyEndpoint::Backup(BackupImage::Changes { disk, .. }), CopyEndpoint::Disk { .. }) => {
                         format!("copy disk {}", disk.name)
                     }
-                    (Image::Backup(image), _) => image.text(),
-                    (Image::Export { name, .. }, _) => {
+                    (CopyEndpoint::Backup(image), _) => image.text(),
+                    (CopyEndpoint::Export { name, .. }, _) => {
                         format!("import disk {}", disk_of_image(name))
                     }
-                    (Image::Disk { disk }, _) => format!("copy disk {}", disk.name),
+                    (CopyEndpoint::Disk { disk }, _) => format!("copy disk {}", disk.name),
                 };
                 if from_node == to_node { what } else { format!("{what} from {from_node} to {to_node}") }
             }

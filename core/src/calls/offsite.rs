@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{BackupCall, BackupImage, Call, Image, MasterCall, NodeCall};
+use super::{BackupCall, BackupImage, Call, CopyEndpoint, MasterCall, NodeCall};
 use crate::{
     backup_state::State,
     hooks::{DRILL_DIRECTORY, Env},
@@ -128,7 +128,7 @@ impl Call {
                 Some((remote, Some(task)))
             }
             Call::Master(MasterCall::CopyImage {
-                from: Image::Backup(BackupImage::Remote { remote, .. }),
+                from: CopyEndpoint::Backup(BackupImage::Remote { remote, .. }),
                 ..
             }) => Some((remote, None)),
             Call::Node(..) | Call::Master(_) => None,
@@ -142,7 +142,7 @@ impl Call {
                 Some((remote, Some(task)))
             }
             Call::Master(MasterCall::CopyImage {
-                from: Image::Backup(BackupImage::Remote { remote, .. }),
+                from: CopyEndpoint::Backup(BackupImage::Remote { remote, .. }),
                 ..
             }) => Some((remote, None)),
             Call::Node(..) | Call::Master(_) => None,

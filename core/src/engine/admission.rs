@@ -7,20 +7,20 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Effect, Engine, JobPhase, Now, WaitReason};
-use crate::ops::{Findings, Op, Refusal};
+use crate::ops::{AdmissionFacts, Op, Refusal};
 
 /// The result of a successful admission.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Admitted {
     /// With the answer to its inquiry.
     pub op: Op,
-    pub findings: Findings,
+    pub findings: AdmissionFacts,
 }
 
 impl Admitted {
     /// Admits an operation about which no node has said anything.
     pub fn as_is(op: Op) -> Box<Self> {
-        Box::new(Admitted { op, findings: Findings::default() })
+        Box::new(Admitted { op, findings: AdmissionFacts::default() })
     }
 }
 

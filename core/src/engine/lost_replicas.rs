@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::{Engine, Job, Stage};
 use crate::{
-    calls::{Call, Image, MasterCall, MirrorCall, NodeCall},
+    calls::{Call, CopyEndpoint, MasterCall, MirrorCall, NodeCall},
     edit::Edit,
     model::{CopyState, Instance},
     names::InstanceName,
@@ -34,7 +34,9 @@ impl ReplicaLoss {
 impl Engine {
     /// Records the loss of a replica that a call has overwritten in part. Its job may never commit.
     pub(super) fn copy_failed(&mut self, call: &Call) {
-        let Call::Master(MasterCall::CopyImage { to: Image::Disk { disk }, .. }) = call else { return };
+        let Call::Master(MasterCall::CopyImage { to: CopyEndpoint::Disk { disk }, .. }) = call else {
+            return;
+        };
         let instances = self.cluster.iter().flat_map(|cluster| cluster.instances.values());
         let owners = instances.filter(|it| it.replicas().any(|replica| replica.volume == *disk));
         self.replicas_lost(owners.map(|it| ReplicaLoss::new(it, disk.name, CopyState::Stale)).collect());

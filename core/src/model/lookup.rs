@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::{Cluster, Export, Instance, Nic, Node};
 use crate::{
-    calls::Image,
+    calls::CopyEndpoint,
     groups::Group,
     hypervisor::HypervisorNeeds,
     names::{GroupName, NetworkName, NodeName},
@@ -32,15 +32,15 @@ impl Cluster {
     }
 
     /// How many MiB an image has; `None` for one that is not in the configuration.
-    pub fn image_mib(&self, image: &Image) -> Option<u64> {
+    pub fn image_mib(&self, image: &CopyEndpoint) -> Option<u64> {
         match image {
-            Image::Disk { disk: volume } => {
+            CopyEndpoint::Disk { disk: volume } => {
                 let mut disks = self.instances.values().flat_map(|instance| &instance.disks);
                 disks.find(|disk| disk.has_volume(volume.name)).map(|disk| disk.size_mib)
             }
             // The node checks these against the size in the call.
-            Image::Backup(_) => None,
-            Image::Export { export: uuid, name } => {
+            CopyEndpoint::Backup(_) => None,
+            CopyEndpoint::Export { export: uuid, name } => {
                 let export = self.exports.values().find(|export| export.uuid == *uuid)?;
                 let mut disks = export.disks.iter().enumerate();
                 disks.find(|(index, _)| Export::image(*index) == *name).map(|(_, disk)| disk.size_mib)

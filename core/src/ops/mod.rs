@@ -12,7 +12,7 @@
 //!    redaction and examples. Override `placement` if it puts more on a node, `inquiry`, `os_use` or `adopted`
 //!    if it needs more from nodes than its plan shows, and `properties` if any of [`Properties`] applies.
 //!    Admission, effects, the guards and the engine follow from these: add nothing to the master.
-//!    A project's operators may submit it only if its row has [`Submitter::Team`].
+//!    A project's operators may submit it only if its row has [`RequiredRole::Team`].
 //! 2. Add the `mod` line to `core/src/ops/<noun>/mod.rs`.
 //! 3. List it in `operations!` below. The property tests (laws) then run on its examples.
 //! 4. List its fields in the table in `proto/src/convert/operation.rs` (compiler).
@@ -94,7 +94,7 @@ pub use common::precondition::Precondition;
 pub use common::properties::{GlobalGuard, Properties, Rescue};
 pub use common::replica_check::{ReplicaCheck, ReplicaSource};
 pub use full_names::KnownName;
-pub use needs::{Findings, HostNeed, Inquiry, OsNodes, OsUse, Preview};
+pub use needs::{AdmissionFacts, HostNeed, Inquiry, OsNodes, OsUse, Preview};
 
 /// The kind of object on which an operation acts (`GANETI_OBJECT_TYPE`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,7 +121,7 @@ impl ObjectKind {
 
 /// The privilege required to submit an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Submitter {
+pub enum RequiredRole {
     /// Also the operators of the instance's project, who may set only these fields.
     Team(&'static [&'static str]),
     /// Admins, and the logged-in user whom it concerns.
@@ -145,7 +145,7 @@ pub struct Row {
     /// `GANETI_OBJECT_TYPE`.
     pub object: ObjectKind,
     /// Who may ask for it.
-    pub submitter: Submitter,
+    pub required_role: RequiredRole,
     /// The commands that ask for it, separated by commas; empty if `gnt` has none.
     pub command: &'static str,
     /// `None` for operations without hooks in version 1.

@@ -1,7 +1,7 @@
 //! The loss of a replica is committed at once, and no running job's commit reverts it.
 
 use muster_core::{
-    calls::{Call, Image, MasterCall},
+    calls::{Call, CopyEndpoint, MasterCall},
     engine::{Input, ReplicaLoss},
     model::{Cluster, CopyState, Instance},
 };
@@ -21,7 +21,7 @@ pub(crate) fn without_losses(drive: &Drive) -> Option<Cluster> {
     for step in
         drive.job().prepared().iter().flat_map(|it| it.plan.steps.iter().take(drive.job().steps_begun))
     {
-        let Call::Master(MasterCall::CopyImage { to: Image::Disk { disk }, .. }) = &step.call else {
+        let Call::Master(MasterCall::CopyImage { to: CopyEndpoint::Disk { disk }, .. }) = &step.call else {
             continue;
         };
         if state(drive, disk.name) == Some(CopyState::Stale) {

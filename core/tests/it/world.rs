@@ -13,8 +13,8 @@ use std::{
 
 use muster_core::{
     calls::{
-        Call, CallAnswer, Image, MasterCall, MigrationCall, MirrorCall, MirrorStatus, NodeCall, Output, Sync,
-        VolumeCall,
+        Call, CallAnswer, CopyEndpoint, MasterCall, MigrationCall, MirrorCall, MirrorStatus, NodeCall,
+        Output, Sync, VolumeCall,
     },
     master_address::MasterAddress,
     model::{Cluster, Export, Instance},
@@ -254,8 +254,8 @@ impl World {
                     return Err(format!("{name} does not run on {node}"));
                 }
                 for (disk, snapshot) in disks {
-                    let content = self.read(node, &Image::Disk { disk: (*disk).into() })?;
-                    self.write(node, &Image::Disk { disk: (*snapshot).into() }, content)?;
+                    let content = self.read(node, &CopyEndpoint::Disk { disk: (*disk).into() })?;
+                    self.write(node, &CopyEndpoint::Disk { disk: (*snapshot).into() }, content)?;
                 }
             }
             NodeCall::Ganeti(call) => self.apply_ganeti(node, call)?,
@@ -279,8 +279,8 @@ impl World {
             VolumeCall::Disown { volumes } => drop(self.disks.remove(&self.at(node, volumes[0].name))),
             VolumeCall::MoveStart(disks) => {
                 for (old, new) in &disks.volumes {
-                    let content = self.read(node, &Image::Disk { disk: (*old).into() })?;
-                    self.write(node, &Image::Disk { disk: new.clone() }, content)?;
+                    let content = self.read(node, &CopyEndpoint::Disk { disk: (*old).into() })?;
+                    self.write(node, &CopyEndpoint::Disk { disk: new.clone() }, content)?;
                 }
             }
             VolumeCall::MoveCommit(disks) => {
@@ -335,8 +335,8 @@ impl World {
                     if !self.open[&(node.clone(), *instance)].contains(&link.disk) {
                         return Err(format!("{name} does not have disk {} open", link.disk));
                     }
-                    let content = self.read(node, &Image::Disk { disk: link.disk.into() })?;
-                    let copy = Image::Disk { disk: link.copy.into() };
+                    let content = self.read(node, &CopyEndpoint::Disk { disk: link.disk.into() })?;
+                    let copy = CopyEndpoint::Disk { disk: link.copy.into() };
                     match sync {
                         Sync::Full => self.write(peer, &copy, content)?,
                         Sync::Same | Sync::Unproven => {
@@ -383,27 +383,27 @@ impl World {
         Ok(Output::default())
     }
 
-    fn read(&self, node: &NodeName, image: &Image) -> Result<String, String> {
+    fn read(&self, node: &NodeName, image: &CopyEndpoint) -> Result<String, String> {
         match image {
-            Image::Disk { disk: VolumeRef { name: disk, .. } } => {
+            CopyEndpoint::Disk { disk: VolumeRef { name: disk, .. } } => {
                 self.disks.get(&self.at(node, *disk)).map(|file| file.content.clone())
             }
-            Image::Backup(image) => return self.read_backup(node, image),
-            Image::Export { export, name } => {
+            CopyEndpoint::Backup(image) => return self.read_backup(node, image),
+            CopyEndpoint::Export { export, name } => {
                 self.exports.get(&(node.clone(), *export)).and_then(|dir| dir.images.get(name).cloned())
             }
         }
         .ok_or_else(|| format!("{node} has no {image:?}"))
     }
 
-    fn write(&mut self, node: &NodeName, image: &Image, content: String) -> Result<(), String> {
+    fn write(&mut self, node: &NodeName, image: &CopyEndpoint, content: String) -> Result<(), String> {
         match image {
-            Image::Disk { disk: VolumeRef { name: disk, .. } } => {
+            CopyEndpoint::Disk { disk: VolumeRef { name: disk, .. } } => {
                 let file = self.disks.get_mut(&self.at(node, *disk)).ok_or("no such disk")?;
                 file.content = content;
             }
-            Image::Backup(image) => self.write_backup(image, content)?,
-            Image::Export { export, name } => {
+            CopyEndpoint::Backup(image) => self.write_backup(image, content)?,
+            CopyEndpoint::Export { export, name } => {
                 let directory = self.exports.get_mut(&(node.clone(), *export)).ok_or("no such export")?;
                 directory.images.insert(name.clone(), content);
             }

@@ -6,7 +6,7 @@ use muster_core::{
     access::{Caller, ProjectRef},
     engine::{Dependency, Ending, Input, Job, JobBrief, Priority, Submission, SubmitError},
     model::Cluster,
-    ops::{Findings, Op, Precondition, Repair, SubmitContext},
+    ops::{AdmissionFacts, Op, Precondition, Repair, SubmitContext},
 };
 use muster_host::error_chain;
 use uuid::Uuid;
@@ -33,7 +33,7 @@ pub struct Request {
     /// See [`SubmitContext::request_digest`].
     pub request_digest: Option<Uuid>,
     /// The result of its admission. Without one, the job waits for that in the queue.
-    pub findings: Option<Findings>,
+    pub findings: Option<AdmissionFacts>,
     /// The cluster that an init would make.
     pub new_cluster: Option<Box<Cluster>>,
     /// Jobs that must be over before.

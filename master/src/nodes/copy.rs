@@ -1,6 +1,6 @@
 //! Copies a disk or a backup between two nodes: directly if they can, and else through this master.
 
-use muster_core::calls::{CallAnswer, Image, Output};
+use muster_core::calls::{CallAnswer, CopyEndpoint, Output};
 use muster_proto::v1::{self, transfer_end::End};
 
 use super::{
@@ -21,7 +21,7 @@ pub(super) fn failed_on(node: &NodeClient, error: CallError) -> CallAnswer {
     }
 }
 
-fn end<'a>(node: &'a NodeClient, image: &Image) -> (&'a NodeClient, v1::TransferEnd) {
+fn end<'a>(node: &'a NodeClient, image: &CopyEndpoint) -> (&'a NodeClient, v1::TransferEnd) {
     (
         node,
         v1::TransferEnd { end: Some(End::Image(image.clone().into())), pools: node.definitions_for(image) },
@@ -32,9 +32,9 @@ fn end<'a>(node: &'a NodeClient, image: &Image) -> (&'a NodeClient, v1::Transfer
 pub(super) async fn copy_image(
     job: u64,
     from: &NodeClient,
-    (from_image, size_mib): (&Image, Option<u64>),
+    (from_image, size_mib): (&CopyEndpoint, Option<u64>),
     to: &NodeClient,
-    to_image: &Image,
+    to_image: &CopyEndpoint,
     on_progress: Option<&OnProgress>,
 ) -> CallAnswer {
     let transfer = Transfer {

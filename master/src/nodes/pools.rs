@@ -2,7 +2,7 @@
 
 use std::{future::Future, sync::Arc, time::Duration};
 
-use muster_core::{calls::Image, storage::PoolName};
+use muster_core::{calls::CopyEndpoint, storage::PoolName};
 use muster_proto::{convert::protocol2, v1};
 use tokio::time::timeout;
 use tonic::{Response, Status};
@@ -20,11 +20,11 @@ impl NodeClient {
         names.into_iter().filter(|name| !name.is_built_in()).filter_map(definition).collect()
     }
 
-    pub(super) fn definitions_for(&self, image: &Image) -> Vec<v1::StoragePool> {
+    pub(super) fn definitions_for(&self, image: &CopyEndpoint) -> Vec<v1::StoragePool> {
         match image {
-            Image::Disk { disk } => self.definitions([disk.pool.clone()]),
-            Image::Export { .. } => Vec::new(),
-            Image::Backup(image) => self.definitions(image.volume().map(|it| it.pool.clone())),
+            CopyEndpoint::Disk { disk } => self.definitions([disk.pool.clone()]),
+            CopyEndpoint::Export { .. } => Vec::new(),
+            CopyEndpoint::Backup(image) => self.definitions(image.volume().map(|it| it.pool.clone())),
         }
     }
 

@@ -9,7 +9,7 @@ use std::{
 
 use futures::future::join_all;
 use muster_core::{
-    calls::{Call, CallAnswer, Image, MasterCall, NodeCall},
+    calls::{Call, CallAnswer, CopyEndpoint, MasterCall, NodeCall},
     certificates,
     edit::ConfigPart,
     hooks::{HookResult, NodeAnswer, NodeReport, NotReached},
@@ -259,9 +259,9 @@ impl NodeRegistry {
         &self,
         job: u64,
         from_node: &NodeName,
-        from: &Image,
+        from: &CopyEndpoint,
         to_node: &NodeName,
-        to: &Image,
+        to: &CopyEndpoint,
         on_progress: Option<&OnProgress>,
     ) -> CallAnswer {
         match (self.node(from_node), self.node(to_node)) {

@@ -2,7 +2,7 @@
 //!
 //! It serves nodes of earlier releases, and those that cannot reach each other. It restarts from the beginning after an outage.
 
-use muster_core::calls::{CallAnswer, Image, Output};
+use muster_core::calls::{CallAnswer, CopyEndpoint, Output};
 use muster_host::Throttle;
 use muster_proto::{
     progress::{DATA_BYTES_HEADER, percent},
@@ -58,9 +58,9 @@ struct Read {
 pub(super) async fn relay_image(
     job: u64,
     from: &NodeClient,
-    (from_image, size_mib): (&Image, Option<u64>),
+    (from_image, size_mib): (&CopyEndpoint, Option<u64>),
     to: &NodeClient,
-    to_image: &Image,
+    to_image: &CopyEndpoint,
     on_progress: Option<&OnProgress>,
 ) -> CallAnswer {
     let mut repeats = 0;
@@ -81,9 +81,9 @@ pub(super) async fn relay_image(
 async fn copy(
     job: u64,
     from: &NodeClient,
-    (from_image, size_mib): (&Image, Option<u64>),
+    (from_image, size_mib): (&CopyEndpoint, Option<u64>),
     to: &NodeClient,
-    to_image: &Image,
+    to_image: &CopyEndpoint,
     on_progress: Option<&OnProgress>,
 ) -> Result<(), CopyError> {
     let (from_link, to_link) = {
@@ -93,7 +93,7 @@ async fn copy(
         (from_link.map_err(|error| silent(from, error))?, to_link.map_err(|error| silent(to, error))?)
     };
     let is_resized =
-        [from_image, to_image].iter().any(|it| matches!(it, Image::Backup(it) if it.is_resized()));
+        [from_image, to_image].iter().any(|it| matches!(it, CopyEndpoint::Backup(it) if it.is_resized()));
     for (client, link) in [(from, &from_link), (to, &to_link)] {
         if is_resized && link.info.protocol < 4 {
             let why = link.info.needs_upgrade(client.name(), "incremental backups of resized or new disks");

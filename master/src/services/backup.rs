@@ -81,8 +81,8 @@ impl BackupService for Backups {
     ) -> Result<Response<v1::ExportKeysResponse>, Status> {
         let cluster = self.handle.cluster()?;
         let caller = Peer::of(&request)?;
-        let is_itself =
-            super::access::Call::of(&request)?.who.caller.kind == muster_core::access::CallerKind::Local;
+        let is_itself = super::access::ClientRequest::of(&request)?.who.caller.kind
+            == muster_core::access::CallerKind::Local;
         if !is_itself || !matches!(caller, Peer::Unix { .. }) {
             return Err(Status::failed_precondition(format!(
                 "the cluster's keys can be exported only on the master's host: run this on {}, as root",

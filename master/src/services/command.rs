@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{access::Call, query::nodes_named};
+use super::{access::ClientRequest, query::nodes_named};
 use crate::{
     leader::cluster_handle::ClusterHandle,
     nodes::{NodeClient, SentFile},
@@ -81,7 +81,7 @@ impl CommandService for Commands {
         &self,
         request: Request<v1::RunCommandRequest>,
     ) -> Result<Response<Results>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let user = call.user();
         let v1::RunCommandRequest { nodes, argv, timeout_ms } = request.into_inner();
         // Not the arguments, which may be secrets.
@@ -135,7 +135,7 @@ impl CommandService for Commands {
         &self,
         request: Request<Streaming<v1::CopyFilePart>>,
     ) -> Result<Response<v1::CopyFileResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let user = call.user();
         let mut parts = request.into_inner();
         let no_start = || Status::invalid_argument("the first message must describe the file");

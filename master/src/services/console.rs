@@ -21,7 +21,7 @@ use tonic::{Code, Status, Streaming};
 
 use self::read_ahead::read_ahead;
 use super::{
-    access::{Call, denied},
+    access::{ClientRequest, denied},
     query::{instances_named, nodes_named},
 };
 use crate::{
@@ -45,7 +45,7 @@ pub(super) type Output = Pin<Box<dyn Stream<Item = Result<v1::ConsoleOutput, Sta
 /// Opens the serial console that the client's first message names.
 pub(super) async fn open(
     handle: &ClusterHandle,
-    call: &Arc<Call>,
+    call: &Arc<ClientRequest>,
     mut inputs: Streaming<v1::InstanceConsoleInput>,
 ) -> Result<Output, Status> {
     let permit = reserve(&CONSOLES, CONSOLES_MAX, &call.who.rights, "consoles")?;
@@ -59,7 +59,7 @@ pub(super) async fn open(
 /// Opens the screen that the client's first message names.
 pub(super) async fn open_screen(
     handle: &ClusterHandle,
-    call: &Arc<Call>,
+    call: &Arc<ClientRequest>,
     mut inputs: Streaming<v1::InstanceConsoleInput>,
 ) -> Result<Output, Status> {
     let permit = reserve(&SCREENS, SCREENS_MAX, &call.who.rights, "screens")?;
@@ -73,7 +73,7 @@ pub(super) async fn open_screen(
 /// Reads an instance's logs on the requested node, or else on its primary.
 pub(super) async fn log(
     handle: &ClusterHandle,
-    call: &Call,
+    call: &ClientRequest,
     request: v1::GetInstanceLogRequest,
 ) -> Result<v1::GuestLog, Status> {
     let cluster = handle.cluster()?;
@@ -94,7 +94,7 @@ pub(super) async fn log(
 /// Returns the named instance, if first the caller's grants and then the site's hooks allow access to its guest.
 async fn allowed(
     handle: &ClusterHandle,
-    call: &Call,
+    call: &ClientRequest,
     name: String,
     kind: &'static str,
 ) -> Result<Instance, Status> {
@@ -115,7 +115,7 @@ async fn allowed(
 
 /// Also notices that the instance has moved to another project. Input and output each have their own, because a client
 /// that reads nothing could otherwise go on typing.
-fn revoked(call: &Arc<Call>, instance: &Instance) -> impl Future<Output = Status> + Send + use<> {
+fn revoked(call: &Arc<ClientRequest>, instance: &Instance) -> impl Future<Output = Status> + Send + use<> {
     let (name, rights) = (instance.name.clone(), call.who.rights.clone());
     call.clone()
         .revoked(move |cluster| rights.allow(cluster.instances.get(&name).map(|it| it.project), Operator))
@@ -138,7 +138,7 @@ fn reserve<'a>(
 /// Reads the client's first message, and returns the instance that it names with the client of its primary node.
 async fn target(
     handle: &ClusterHandle,
-    call: &Call,
+    call: &ClientRequest,
     kind: &'static str,
     inputs: &mut Streaming<v1::InstanceConsoleInput>,
 ) -> Result<(Instance, NodeClient), Status> {

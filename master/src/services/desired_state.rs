@@ -18,7 +18,7 @@ use tonic::{Code, Request, Response, Status};
 use uuid::Uuid;
 
 use super::{
-    access::{Call, denied},
+    access::{ClientRequest, denied},
     operation::named,
     query::instance_infos,
 };
@@ -31,7 +31,7 @@ impl DesiredStateService for DesiredState {
         &self,
         request: Request<v1::PlanChangeRequest>,
     ) -> Result<Response<v1::ChangePlan>, Status> {
-        let (call, request, term) = (Call::of(&request)?, request.into_inner(), &self.0);
+        let (call, request, term) = (ClientRequest::of(&request)?, request.into_inner(), &self.0);
         let (mut op, cluster) = (desired::change(request.change)?, &*term.handle.cluster()?);
         let uuid = request.uuid.map(|text| fields::uuid("uuid", &text)).transpose()?;
         call.audit(|it| it.target = op.target());

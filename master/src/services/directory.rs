@@ -13,7 +13,7 @@ use muster_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::access::Call;
+use super::access::ClientRequest;
 use crate::leader::state::LeaderState;
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -25,7 +25,7 @@ pub(super) struct AccessGrpc {
 
 impl AccessService for AccessGrpc {
     async fn get_caller(&self, request: Request<v1::GetCallerRequest>) -> Answer<v1::GetCallerResponse> {
-        let (call, cluster) = (Call::of(&request)?, self.term.handle.view.cluster());
+        let (call, cluster) = (ClientRequest::of(&request)?, self.term.handle.view.cluster());
         let rights = &call.who.rights;
         let roles = rights.projects.iter().filter_map(|(uuid, role)| {
             Some((cluster.as_ref()?.project(*uuid)?.name.to_string(), role.as_str().to_owned()))
@@ -47,7 +47,7 @@ impl AccessService for AccessGrpc {
         &self,
         request: Request<v1::ListProjectsRequest>,
     ) -> Answer<v1::ListProjectsResponse> {
-        let (call, cluster) = (Call::of(&request)?, self.term.handle.cluster()?);
+        let (call, cluster) = (ClientRequest::of(&request)?, self.term.handle.cluster()?);
         let rights = &call.who.rights;
         let info = |project: &Project| v1::ProjectInfo {
             caller_role: convert::role_name(rights.role_in(project.uuid)),
@@ -74,7 +74,7 @@ impl AccessService for AccessGrpc {
     }
 
     async fn list_access(&self, request: Request<v1::ListAccessRequest>) -> Answer<v1::ListAccessResponse> {
-        let (call, cluster) = (Call::of(&request)?, self.term.handle.cluster()?);
+        let (call, cluster) = (ClientRequest::of(&request)?, self.term.handle.cluster()?);
         let (access, caller, owner) = (&cluster.access, &call.who.caller, call.who.caller.owner());
         let is_shown = |user: &UserName| {
             call.is_admin() || (owner.kind == CallerKind::Password && owner.name == user.as_str())
@@ -112,7 +112,7 @@ impl AccessService for AccessGrpc {
         request: Request<v1::EndSessionsRequest>,
     ) -> Answer<v1::EndSessionsResponse> {
         let subject = convert::subject("subject", &request.get_ref().subject)?;
-        Call::of(&request)?.audit(|it| it.target = subject.to_string());
+        ClientRequest::of(&request)?.audit(|it| it.target = subject.to_string());
         let is_stored = subject.kind == CallerKind::Password
             && self.term.handle.cluster()?.access.user(&subject.name).is_some();
         if !is_stored && subject.kind != CallerKind::Oidc {
@@ -125,7 +125,7 @@ impl AccessService for AccessGrpc {
     }
 
     async fn logout(&self, request: Request<v1::LogoutRequest>) -> Answer<v1::LogoutResponse> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let hash = call.session().ok_or_else(|| Status::failed_precondition("this caller has no session"))?;
         self.term.sessions.end(&self.term.handle, hash).await?;
         Ok(Response::new(v1::LogoutResponse {}))

@@ -29,7 +29,7 @@ use muster_proto::{
 use tonic::Status;
 
 use super::{
-    access::{Call, authenticate::suppose, denied},
+    access::{ClientRequest, authenticate::suppose, denied},
     query::node_hooks,
 };
 use crate::leader::{cluster_handle::ClusterHandle, jobs::admission::repair, master::Master};
@@ -42,7 +42,7 @@ const FILE_PLACEHOLDER: &str = "<a temporary file>";
 /// Answers from the present configuration, and asks each node of the operation's sets once, side by side.
 pub(super) async fn explain(
     master: &Master,
-    call: &Call,
+    call: &ClientRequest,
     request: v1::ExplainRequest,
 ) -> Result<v1::ExplainResponse, Status> {
     let handle = &master.term.handle;
@@ -110,7 +110,7 @@ pub(super) async fn explain(
 
 /// Returns for whom it is explained, and completes its names. Only a supposed caller needs the right to submit it.
 fn submitter(
-    call: &Call,
+    call: &ClientRequest,
     supposed: Option<v1::Caller>,
     cluster: Option<&Cluster>,
     op: &mut Op,

@@ -9,7 +9,7 @@ use std::{path::PathBuf, sync::Arc};
 use muster_proto::v1::{self, health_service_server::HealthService};
 use tonic::{Request, Response, Status};
 
-use super::access::Call;
+use super::access::ClientRequest;
 use crate::leader::state::LeaderState;
 
 pub(super) struct Health {
@@ -30,19 +30,25 @@ impl HealthService for Health {
     type WatchEventsStream = events::Batches;
 
     async fn get_status(&self, request: Request<v1::GetStatusRequest>) -> Answer<v1::ClusterStatus> {
-        status::get(self.term.clone(), self.advice.clone(), Call::of(&request)?).await.map(Response::new)
+        status::get(self.term.clone(), self.advice.clone(), ClientRequest::of(&request)?)
+            .await
+            .map(Response::new)
     }
 
     async fn add_silence(&self, request: Request<v1::AddSilenceRequest>) -> Answer<v1::Silence> {
-        silences::add(&self.term, &*Call::of(&request)?, request.into_inner()).await.map(Response::new)
+        silences::add(&self.term, &*ClientRequest::of(&request)?, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn remove_silence(&self, request: Request<v1::RemoveSilenceRequest>) -> Answer<v1::Silence> {
-        silences::remove(&self.term, &*Call::of(&request)?, request.get_ref().id).await.map(Response::new)
+        silences::remove(&self.term, &*ClientRequest::of(&request)?, request.get_ref().id)
+            .await
+            .map(Response::new)
     }
 
     async fn watch_events(&self, request: Request<v1::WatchEventsRequest>) -> Answer<events::Batches> {
-        let (handle, call) = (self.term.handle.clone(), Call::of(&request)?);
+        let (handle, call) = (self.term.handle.clone(), ClientRequest::of(&request)?);
         events::watch(handle, self.store.clone(), call, request.into_inner()).await.map(Response::new)
     }
 }

@@ -44,7 +44,7 @@ static OTHERS_PACE: Pace =
 pub(super) async fn search(
     handle: ClusterHandle,
     store: PathBuf,
-    call: &super::access::Call,
+    call: &super::access::ClientRequest,
     request: v1::ListHookRunsRequest,
 ) -> Result<v1::ListHookRunsResponse, Status> {
     let search = async move { search_now(&handle, store, request).await };

@@ -19,7 +19,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
-use super::{access::Call, command::PLACES, history, hook_cases, query::nodes_named, rehearse};
+use super::{access::ClientRequest, command::PLACES, history, hook_cases, query::nodes_named, rehearse};
 use crate::{
     leader::{cluster_handle::ClusterHandle, health::loss_rehearsal::rehearse_loss, state::LeaderState},
     nodes::{CallError, NodeClient, RunHooks},
@@ -47,7 +47,7 @@ impl HookRunsService for HookRuns {
     type RunAgainStream = Events;
 
     async fn run_again(&self, request: Request<v1::RunAgainRequest>) -> Result<Response<Events>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let user = call.user();
         let v1::RunAgainRequest { node, directory, script, job_id } = request.into_inner();
         call.audit(|it| (it.target, it.detail) = (node.clone(), format!("{directory}/{script}")));
@@ -87,7 +87,7 @@ impl HookRunsService for HookRuns {
         &self,
         request: Request<v1::ListHookRunsRequest>,
     ) -> Result<Response<v1::ListHookRunsResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let answer =
             history::search(self.term.handle.clone(), self.store.clone(), &call, request.into_inner())
                 .await?;
@@ -109,7 +109,7 @@ impl HookRunsService for HookRuns {
         &self,
         request: Request<v1::RehearseLossRequest>,
     ) -> Result<Response<v1::RehearseLossResponse>, Status> {
-        let (call, name) = (Call::of(&request)?, request.into_inner().node);
+        let (call, name) = (ClientRequest::of(&request)?, request.into_inner().node);
         call.audit(|entry| entry.target.clone_from(&name));
         let cluster = self.term.handle.cluster()?;
         self.term.handle.confirm().await?;
@@ -123,7 +123,7 @@ impl HookRunsService for HookRuns {
         &self,
         request: Request<Streaming<v1::RehearseInput>>,
     ) -> Result<Response<Self::RehearseStream>, Status> {
-        let user = Call::of(&request)?.user();
+        let user = ClientRequest::of(&request)?.user();
         Ok(Response::new(rehearse::open(&self.term.handle, user, request.into_inner()).await?))
     }
 }

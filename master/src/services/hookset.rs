@@ -12,7 +12,7 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{access::Call, permits::in_turn, query::nodes_named};
+use super::{access::ClientRequest, permits::in_turn, query::nodes_named};
 use crate::leader::hosts::hookset::{Changes, HookSets, SyncFailure, SyncRequest, diff, sync};
 
 /// The caller hears of a sync at least this often.
@@ -39,7 +39,7 @@ impl HookSetService for HookSetsGrpc {
     ) -> Result<Response<Self::SyncHookSetStream>, Status> {
         let sets = self.0.clone();
         sets.handle.confirm().await?;
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let user = call.user();
         let request = request.into_inner();
         let nodes = node_names(&*sets.handle.cluster()?, &request.nodes)?;

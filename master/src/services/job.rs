@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::{
-    access::{Call, denied},
+    access::{ClientRequest, denied},
     job_access::{check_control, check_visible, concealed, concealed_event, listed, unknown},
 };
 use crate::{
@@ -43,7 +43,7 @@ pub(super) enum Scope {
 /// Lists the jobs that pass a filter, by ID.
 pub(super) async fn list(
     handle: &ClusterHandle,
-    call: &Call,
+    call: &ClientRequest,
     scope: Scope,
     is_wanted: impl Fn(&JobBrief) -> bool,
 ) -> Result<v1::ListJobsResponse, Status> {
@@ -69,7 +69,7 @@ pub(crate) struct Jobs(pub(crate) ClusterHandle);
 
 impl JobService for Jobs {
     async fn get_job(&self, request: Request<v1::GetJobRequest>) -> Result<Response<v1::Job>, Status> {
-        let (id, call) = (request.get_ref().id, Call::of(&request)?);
+        let (id, call) = (request.get_ref().id, ClientRequest::of(&request)?);
         check_visible(&self.0, &call, id).await?;
         let Some(view) = self.0.view.job(id) else {
             let job = self.finished(id).await?;
@@ -90,7 +90,7 @@ impl JobService for Jobs {
         request: Request<v1::ListJobsRequest>,
     ) -> Result<Response<v1::ListJobsResponse>, Status> {
         let scope = if request.get_ref().active { Scope::Active } else { Scope::All };
-        list(&self.0, &*Call::of(&request)?, scope, |_| true).await.map(Response::new)
+        list(&self.0, &*ClientRequest::of(&request)?, scope, |_| true).await.map(Response::new)
     }
 
     type FollowJobStream = Pin<Box<dyn Stream<Item = Result<v1::JobEvent, Status>> + Send>>;
@@ -100,7 +100,7 @@ impl JobService for Jobs {
         request: Request<v1::FollowJobRequest>,
     ) -> Result<Response<Self::FollowJobStream>, Status> {
         let v1::FollowJobRequest { id, parent_job } = *request.get_ref();
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         check_visible(&self.0, &call, id).await?;
         let parent = Some(parent_job).filter(|parent| *parent != 0 && !call.is_confined());
         let (events, stream) = mpsc::channel::<Result<_, Status>>(FOLLOW_EVENTS_MAX);
@@ -131,7 +131,7 @@ impl JobService for Jobs {
         request: Request<v1::CancelJobRequest>,
     ) -> Result<Response<v1::CancelJobResponse>, Status> {
         let v1::CancelJobRequest { id, kill } = *request.get_ref();
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         check_control(&self.0, &call, id)?;
         if kill {
             call.audit(|it| it.detail = "kill".to_owned());
@@ -146,7 +146,7 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::RetryJobRequest>,
     ) -> Result<Response<v1::RetryJobResponse>, Status> {
-        let (job, call) = (request.get_ref().id, Call::of(&request)?);
+        let (job, call) = (request.get_ref().id, ClientRequest::of(&request)?);
         check_control(&self.0, &call, job)?;
         let caller = Box::new(call.who.caller.clone());
         let result = self.0.ask(|reply| Command::RetryJob { job, caller, reply }).await?;
@@ -157,7 +157,7 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::ArchiveJobsRequest>,
     ) -> Result<Response<v1::ArchiveJobsResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let v1::ArchiveJobsRequest { ids, older_than_ms } = request.into_inner();
         if ids.is_empty() == older_than_ms.is_none() || ids.len() > ARCHIVE_IDS_MAX {
             let right = format!("expected either 1 to {ARCHIVE_IDS_MAX} ids or older_than_ms");
@@ -182,7 +182,8 @@ impl JobService for Jobs {
         let v1::SetQueueRequest { drained, paused } = *request.get_ref();
         let words =
             [("drained", drained), ("paused", paused)].map(|(name, on)| on.map(|on| format!("{name} {on}")));
-        Call::of(&request)?.audit(|it| it.detail = Vec::from_iter(words.into_iter().flatten()).join(", "));
+        ClientRequest::of(&request)?
+            .audit(|it| it.detail = Vec::from_iter(words.into_iter().flatten()).join(", "));
         let change = QueueChange { drained, paused };
         Ok(Response::new(queue_info(self.0.ask(|reply| Command::Queue(change, reply)).await?)))
     }

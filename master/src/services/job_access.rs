@@ -9,7 +9,7 @@ use muster_proto::{
 };
 use tonic::Status;
 
-use super::access::{Call, denied};
+use super::access::{ClientRequest, denied};
 use crate::{driver::view::View, leader::cluster_handle::ClusterHandle};
 
 pub(super) fn unknown(id: u64) -> Status {
@@ -24,7 +24,11 @@ pub(super) fn listed(view: &View, id: u64) -> Option<Arc<JobBrief>> {
 }
 
 /// Answers for another project's job as for one that does not exist.
-pub(super) async fn check_visible(handle: &ClusterHandle, call: &Call, id: u64) -> Result<(), Status> {
+pub(super) async fn check_visible(
+    handle: &ClusterHandle,
+    call: &ClientRequest,
+    id: u64,
+) -> Result<(), Status> {
     if !call.is_confined() {
         return Ok(());
     }
@@ -36,7 +40,7 @@ pub(super) async fn check_visible(handle: &ClusterHandle, call: &Call, id: u64) 
 }
 
 /// A team cancels and retries its own jobs, but not the cluster's work on its instances, such as an evacuation.
-pub(super) fn check_control(handle: &ClusterHandle, call: &Call, id: u64) -> Result<(), Status> {
+pub(super) fn check_control(handle: &ClusterHandle, call: &ClientRequest, id: u64) -> Result<(), Status> {
     call.audit(|it| it.job = Some(id));
     let job = listed(&handle.view, id).ok_or_else(|| unknown(id))?;
     let project = job.project.as_ref();
@@ -54,7 +58,7 @@ pub(super) fn check_control(handle: &ClusterHandle, call: &Call, id: u64) -> Res
 }
 
 /// Placement and address conflicts can name other instances.
-pub(super) fn concealed(call: &Call, mut job: v1::Job) -> v1::Job {
+pub(super) fn concealed(call: &ClientRequest, mut job: v1::Job) -> v1::Job {
     let target = job.summary.split(['(', ')']).nth(1).unwrap_or_default();
     let messages = [&mut job.waiting_for, &mut job.doing, &mut job.reason].into_iter();
     let messages = messages
@@ -66,7 +70,7 @@ pub(super) fn concealed(call: &Call, mut job: v1::Job) -> v1::Job {
     job
 }
 
-pub(super) fn concealed_event(call: &Call, target: &str, mut event: v1::JobEvent) -> v1::JobEvent {
+pub(super) fn concealed_event(call: &ClientRequest, target: &str, mut event: v1::JobEvent) -> v1::JobEvent {
     match &mut event.event {
         Some(Event::Log(line)) => call.conceal(target, [&mut line.text]),
         Some(Event::Done(job)) => *job = concealed(call, std::mem::take(job)),

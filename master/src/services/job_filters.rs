@@ -7,7 +7,7 @@ use muster_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::access::Call;
+use super::access::ClientRequest;
 use crate::{
     driver::{Command, FilterChange, FilterRefusal},
     leader::cluster_handle::ClusterHandle,
@@ -38,15 +38,15 @@ impl JobFilterService for JobFilters {
     }
 
     async fn put_job_filter(&self, request: Request<v1::JobFilter>) -> Answer {
-        let user = Call::of(&request)?.user();
-        Call::of(&request)?.audit(|it| it.target.clone_from(&request.get_ref().uuid));
+        let user = ClientRequest::of(&request)?.user();
+        ClientRequest::of(&request)?.audit(|it| it.target.clone_from(&request.get_ref().uuid));
         let rule = FilterRule { user, ..request.into_inner().try_into()? };
         self.list_after(Some(FilterChange::Put(rule))).await
     }
 
     async fn delete_job_filter(&self, request: Request<v1::DeleteJobFilterRequest>) -> Answer {
         let uuid = fields::uuid("uuid", &request.get_ref().uuid)?;
-        Call::of(&request)?.audit(|it| it.target = uuid.to_string());
+        ClientRequest::of(&request)?.audit(|it| it.target = uuid.to_string());
         self.list_after(Some(FilterChange::Delete(uuid))).await
     }
 }

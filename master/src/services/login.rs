@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
 use super::{
-    access::{Call, oidc},
+    access::{ClientRequest, oidc},
     permits::in_turn,
 };
 use crate::{
@@ -30,15 +30,15 @@ fn provider(access: &Access) -> Result<&(Arc<OidcProvider>, Uuid), Status> {
 }
 
 /// Refuses a sender that is no gateway. Until a user is known, the audit trail gets only the browser's address.
-fn gateway<T>(request: &Request<T>) -> Result<Arc<Call>, Status> {
-    let call = Call::of(request)?;
+fn gateway<T>(request: &Request<T>) -> Result<Arc<ClientRequest>, Status> {
+    let call = ClientRequest::of(request)?;
     let address = call.user_of_gateway(Caller::new(CallerKind::Password, ""))?.address;
     call.audit(|it| (it.caller, it.address) = (None, address));
     Ok(call)
 }
 
 async fn by_password(
-    call: &Call,
+    call: &ClientRequest,
     access: &Access,
     proof: v1::PasswordProof,
 ) -> Result<(Caller, Uuid), Status> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use muster_proto::v1::{self, notification_service_server::NotificationService};
 use tonic::{Request, Response, Status};
 
-use super::access::{Call, change_hooks};
+use super::access::{ClientRequest, change_hooks};
 use crate::leader::{
     events::notifications::{self, Target, Verb},
     state::LeaderState,
@@ -16,14 +16,20 @@ pub(super) struct Notifications(pub(super) Arc<LeaderState>);
 type Answer = Result<Response<v1::TargetInfo>, Status>;
 
 impl Notifications {
-    async fn ask_guards(&self, call: &Call, name: &str, target: &Target, verb: Verb) -> Result<(), Status> {
+    async fn ask_guards(
+        &self,
+        call: &ClientRequest,
+        name: &str,
+        target: &Target,
+        verb: Verb,
+    ) -> Result<(), Status> {
         let change = target.change(&*self.0.handle.cluster()?, name, verb);
         change_hooks::ask(call, &change).await
     }
 
     /// Finds the target of a request, and asks the guards.
     async fn approved(&self, request: &Request<v1::TargetRequest>, verb: Verb) -> Result<Target, Status> {
-        let (call, name) = (Call::of(request)?, &request.get_ref().name);
+        let (call, name) = (ClientRequest::of(request)?, &request.get_ref().name);
         call.audit(|entry| entry.target.clone_from(name));
         let target = self.0.notifier.get(name)?;
         self.ask_guards(&call, name, &target, verb).await?;
@@ -42,7 +48,7 @@ impl NotificationService for Notifications {
     }
 
     async fn set_target(&self, request: Request<v1::SetTargetRequest>) -> Answer {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         call.audit(|entry| entry.target.clone_from(&request.get_ref().name));
         let mut changed = Vec::from_iter(request.get_ref().settings.keys().cloned());
         changed.sort();

@@ -10,7 +10,7 @@ use muster_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::access::Call;
+use super::access::ClientRequest;
 use crate::leader::{
     backup_tasks::{self, Decided, Scope},
     jobs::admission,
@@ -60,7 +60,8 @@ impl OffsiteService for Offsite {
         &self,
         request: Request<v1::StoreRemoteSecretsRequest>,
     ) -> Result<Response<v1::StoreRemoteSecretsResponse>, Status> {
-        let (call, cluster, keys) = (Call::of(&request)?, self.0.handle.cluster()?, &self.0.authority);
+        let (call, cluster, keys) =
+            (ClientRequest::of(&request)?, self.0.handle.cluster()?, &self.0.authority);
         let (name, change) = wire::read_secrets(request.into_inner())?;
         call.audit(|entry| entry.target = name.to_string());
         admission::check_candidates(&self.0.handle, &cluster, "remotes").await?;

@@ -6,7 +6,7 @@ use muster_core::{
     access::{CallerKind, Need},
     certificates::ClientRole,
     engine::JobBrief,
-    ops::{Authorized, Findings, Op, cluster_for},
+    ops::{AdmissionFacts, Authorized, Op, cluster_for},
     refusal::Refusal,
 };
 use muster_proto::{
@@ -17,7 +17,7 @@ use muster_proto::{
 use tonic::{Code, Request, Response, Status};
 use uuid::Uuid;
 
-use super::access::{Call, denied};
+use super::access::{ClientRequest, denied};
 use crate::{
     driver::{self, SubmitRefusal, view::View},
     leader::{jobs::admission, master::Master, state::LeaderState},
@@ -31,7 +31,7 @@ impl OperationService for Operations {
         &self,
         request: Request<v1::SubmitRequest>,
     ) -> Result<Response<v1::SubmitResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let master = &self.0;
         let host = call.host(&master.config.name);
         let mut submit = convert::operation::submit(request.into_inner(), &host)?;
@@ -82,7 +82,7 @@ impl OperationService for Operations {
         &self,
         request: Request<v1::SubmitRequest>,
     ) -> Result<Response<v1::PreviewResponse>, Status> {
-        let (call, term) = (Call::of(&request)?, &self.0.term);
+        let (call, term) = (ClientRequest::of(&request)?, &self.0.term);
         let mut submit = convert::operation::submit(request.into_inner(), &call.host(&self.0.config.name))?;
         authorize(term, &call, &mut submit).await?;
         let summary =
@@ -103,13 +103,17 @@ pub(super) fn named(op: &Op, status: Status) -> Status {
 }
 
 /// Returns admission's refusal as the caller may see it.
-fn refusal_for(call: &Call, op: &Op, status: Status) -> Status {
+fn refusal_for(call: &ClientRequest, op: &Op, status: Status) -> Status {
     let mut message = status.message().to_owned();
     call.conceal(&op.target(), [&mut message]);
     named(op, Status::with_metadata(status.code(), message, status.metadata().clone()))
 }
 
-async fn authorize(term: &LeaderState, call: &Call, submit: &mut Submit) -> Result<Authorized, Status> {
+async fn authorize(
+    term: &LeaderState,
+    call: &ClientRequest,
+    submit: &mut Submit,
+) -> Result<Authorized, Status> {
     let authorized = submit.op.authorize(term.handle.view.cluster().as_deref(), &call.who).map_err(denied)?;
     if submit.priority.value() < 0 {
         call.who.require(Need::Cluster(ClientRole::Operator), "a higher priority").map_err(denied)?;
@@ -126,7 +130,7 @@ async fn authorize(term: &LeaderState, call: &Call, submit: &mut Submit) -> Resu
 }
 
 /// Admits a request before it becomes a job, so that a refusal is the client's answer.
-async fn admit(term: &LeaderState, request: &mut driver::Request) -> Result<Findings, Status> {
+async fn admit(term: &LeaderState, request: &mut driver::Request) -> Result<AdmissionFacts, Status> {
     term.handle.check_takes_jobs()?;
     if let Some(cluster) = term.handle.view.cluster() {
         cluster_for(Some(&cluster), request.new_cluster.as_deref()).map_err(unmet)?;
@@ -135,7 +139,7 @@ async fn admit(term: &LeaderState, request: &mut driver::Request) -> Result<Find
 }
 
 /// Identifies a request as the client sent it. A retry may give another reason or priority.
-fn digest(call: &Call, submit: &Submit) -> Uuid {
+fn digest(call: &ClientRequest, submit: &Submit) -> Uuid {
     // A certificate can have the name of a local user.
     let is_certificate = call.who.caller.kind == CallerKind::Certificate;
     // A program that has crashed makes a new plan, and repeats its request ID.

@@ -18,7 +18,7 @@ use tokio::{sync::Semaphore, task::spawn_blocking};
 use tonic::{Request, Response, Status};
 
 use self::scripts::Scripts;
-use super::{access::Call, permits::in_turn};
+use super::{access::ClientRequest, permits::in_turn};
 use crate::leader::state::LeaderState;
 
 /// One search at a time, so that readers cannot take more than one core from the master.
@@ -105,7 +105,7 @@ impl PlacementService for Placement {
         &self,
         request: Request<v1::PlanBalanceRequest>,
     ) -> Result<Response<v1::BalancePlan>, Status> {
-        let user = Call::of(&request)?.user();
+        let user = ClientRequest::of(&request)?.user();
         in_turn(&SEARCHES, balance(self.0.clone(), user, request.into_inner())).await?.map(Response::new)
     }
 
@@ -113,7 +113,7 @@ impl PlacementService for Placement {
         &self,
         request: Request<v1::GetCapacityRequest>,
     ) -> Result<Response<v1::Capacity>, Status> {
-        let user = Call::of(&request)?.user();
+        let user = ClientRequest::of(&request)?.user();
         let request = capacity_request(request.into_inner())?;
         in_turn(&SEARCHES, capacity(self.0.clone(), user, request)).await?.map(Response::new)
     }

@@ -60,7 +60,7 @@ pub(super) async fn list(
 
 /// Lists a confined caller's pools, without what the hosts have in them.
 pub(super) fn list_confined(
-    call: &super::access::Call,
+    call: &super::access::ClientRequest,
     visible: &Cluster,
     names: &[String],
 ) -> Result<v1::ListPoolsResponse, Status> {

@@ -21,7 +21,7 @@ use muster_proto::{
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
-use super::{access::Call, console, explain, groups, oses, reduced, verify, watch};
+use super::{access::ClientRequest, console, explain, groups, oses, reduced, verify, watch};
 use crate::{
     candidate::CopyState,
     leader::{
@@ -53,7 +53,7 @@ pub(crate) struct Queries {
 /// Describes instances, with what their nodes last reported.
 pub(super) fn instance_infos(
     term: &LeaderState,
-    call: &Call,
+    call: &ClientRequest,
     cluster: &Cluster,
     instances: Vec<&Instance>,
     agents: &BTreeMap<uuid::Uuid, v1::AgentReport>,
@@ -97,7 +97,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::GetClusterRequest>,
     ) -> Result<Response<v1::ClusterInfo>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let cluster = call.cluster()?;
         let mut info = convert::cluster_info(&cluster);
         let keys = &self.term.authority;
@@ -148,7 +148,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListInstancesRequest>,
     ) -> Result<Response<v1::ListInstancesResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let wanted = request.into_inner();
         if wanted.live {
             let cluster = call.cluster()?;
@@ -169,7 +169,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListExportsRequest>,
     ) -> Result<Response<v1::ListExportsResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let cluster = call.cluster_with_backups()?;
         let wanted = request.into_inner().nodes;
         let nodes: Vec<&NodeName> =
@@ -183,7 +183,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListGroupsRequest>,
     ) -> Result<Response<v1::ListGroupsResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let cluster = reduced::without_hosts(&call, &*call.cluster()?);
         let mut groups = groups::groups(&cluster, &request.into_inner().names)?;
         for group in &mut groups {
@@ -197,7 +197,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListNetworksRequest>,
     ) -> Result<Response<v1::ListNetworksResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let mut networks =
             groups::networks(&reduced::without_hosts(&call, &*call.cluster()?), &request.into_inner().names)?;
         if call.is_confined() {
@@ -210,7 +210,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListTagsRequest>,
     ) -> Result<Response<v1::ListTagsResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let tags = groups::tags(&reduced::without_hosts(&call, &*call.cluster()?), &request.into_inner())?;
         Ok(Response::new(v1::ListTagsResponse { tags }))
     }
@@ -228,7 +228,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::WatchClusterRequest>,
     ) -> Result<Response<Self::WatchClusterStream>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         Ok(Response::new(watch::watch(&self.term.handle, call)))
     }
 
@@ -247,7 +247,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ExplainRequest>,
     ) -> Result<Response<v1::ExplainResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         Ok(Response::new(explain::explain(&self.master, &call, request.into_inner()).await?))
     }
 
@@ -255,7 +255,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListPoolsRequest>,
     ) -> Result<Response<v1::ListPoolsResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let (cluster, request) = (call.cluster()?, request.into_inner());
         if call.is_confined() {
             let visible = reduced::without_hosts(&call, &cluster);
@@ -269,7 +269,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListNodeOsesRequest>,
     ) -> Result<Response<v1::ListNodeOsesResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let cluster = call.cluster()?;
         let nodes = nodes_named(&cluster, &request.into_inner().nodes)?;
         let mut nodes = oses::node_oses(&self.term.handle, nodes).await;
@@ -288,7 +288,7 @@ impl QueryService for Queries {
         &self,
         request: Request<Streaming<v1::InstanceConsoleInput>>,
     ) -> Result<Response<Self::InstanceScreenStream>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         Ok(Response::new(console::open_screen(&self.term.handle, &call, request.into_inner()).await?))
     }
 
@@ -296,7 +296,7 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::GetInstanceLogRequest>,
     ) -> Result<Response<v1::GuestLog>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         Ok(Response::new(console::log(&self.term.handle, &call, request.into_inner()).await?))
     }
 
@@ -304,7 +304,7 @@ impl QueryService for Queries {
         &self,
         request: Request<Streaming<v1::InstanceConsoleInput>>,
     ) -> Result<Response<Self::InstanceConsoleStream>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         Ok(Response::new(console::open(&self.term.handle, &call, request.into_inner()).await?))
     }
 
@@ -317,7 +317,7 @@ impl Queries {
     /// Asks the agents of those named instances whose guests run with an agent port.
     async fn ask_agents(
         &self,
-        call: &Call,
+        call: &ClientRequest,
         names: &[String],
     ) -> Result<BTreeMap<Uuid, v1::AgentReport>, Status> {
         let cluster = call.cluster()?;

@@ -3,7 +3,7 @@
 use muster_core::{model::Cluster, names::OsName};
 use muster_proto::{convert::group::network_info, v1};
 
-use super::access::Call;
+use super::access::ClientRequest;
 
 /// Keeps what a client needs to create and show instances. A new field is hidden unless it is added here.
 pub(super) fn cluster(whole: v1::ClusterInfo) -> v1::ClusterInfo {
@@ -32,7 +32,7 @@ pub(super) fn cluster(whole: v1::ClusterInfo) -> v1::ClusterInfo {
     }
 }
 
-pub(super) fn instances(call: &Call, infos: &mut [v1::InstanceInfo]) {
+pub(super) fn instances(call: &ClientRequest, infos: &mut [v1::InstanceInfo]) {
     for v1::InstanceInfo { name, restart, recovery, .. } in infos {
         let restart = restart.iter_mut().flat_map(|it| [&mut it.last_failure, &mut it.waiting_for]);
         let recovery = recovery.iter_mut().flat_map(|it| [&mut it.obstacle, &mut it.waiting_for]);
@@ -41,7 +41,7 @@ pub(super) fn instances(call: &Call, infos: &mut [v1::InstanceInfo]) {
 }
 
 /// Returns a copy without the node groups that the caller may not use, and without the tags of anything but instances.
-pub(super) fn without_hosts(call: &Call, visible: &Cluster) -> Cluster {
+pub(super) fn without_hosts(call: &ClientRequest, visible: &Cluster) -> Cluster {
     let mut cluster = visible.clone();
     if call.is_confined() {
         cluster.groups.retain(|uuid, _| call.sees(visible, |project| project.node_groups.contains(uuid)));
@@ -62,7 +62,7 @@ pub(super) fn networks(whole: &Cluster, infos: &mut [v1::NetworkInfo]) {
     }
 }
 
-pub(super) fn oses(call: &Call, visible: &Cluster, nodes: &mut [v1::NodeOses]) {
+pub(super) fn oses(call: &ClientRequest, visible: &Cluster, nodes: &mut [v1::NodeOses]) {
     let is_allowed =
         |name: &str| OsName::parse(name).is_ok_and(|os| call.sees(visible, |it| it.allows_os(&os)));
     for node in nodes {

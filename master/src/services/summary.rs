@@ -18,7 +18,7 @@ use muster_proto::{
 use tonic::{Request, Response, Status};
 
 use super::{
-    access::Call,
+    access::ClientRequest,
     job,
     query::{disk_space::main_pool, node_without_reports},
 };
@@ -61,7 +61,7 @@ impl SummaryService for Summaries {
         &self,
         request: Request<v1::SummarizeRequest>,
     ) -> Result<Response<v1::ListInstancesResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let cluster = call.cluster()?;
         let guests = RunningGuests::new(&self.0.handle, &cluster);
         let mut instances = Vec::with_capacity(cluster.instances.len());
@@ -95,7 +95,7 @@ impl SummaryService for Summaries {
         &self,
         request: Request<v1::FindInstancesRequest>,
     ) -> Result<Response<v1::FindInstancesResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let cluster = call.cluster()?;
         let search = Search::parse(&request.get_ref().text);
         let found = search
@@ -115,7 +115,7 @@ impl SummaryService for Summaries {
         &self,
         request: Request<v1::FindJobsRequest>,
     ) -> Result<Response<v1::ListJobsResponse>, Status> {
-        let call = Call::of(&request)?;
+        let call = ClientRequest::of(&request)?;
         let v1::FindJobsRequest { target, ids, unsuccessful } = request.into_inner();
         let ids = BTreeSet::from_iter(ids);
         let found = job::list(&self.0.handle, &call, job::Scope::All, |job| {
@@ -130,7 +130,7 @@ impl SummaryService for Summaries {
         &self,
         request: Request<v1::FindExportsRequest>,
     ) -> Result<Response<v1::ListExportsResponse>, Status> {
-        let cluster = Call::of(&request)?.cluster_with_backups()?;
+        let cluster = ClientRequest::of(&request)?.cluster_with_backups()?;
         let all = cluster.exports.values();
         let exports = if let Some(name) = request.into_inner().instance {
             let instance = cluster.instances.values().find(|it| it.name.as_str() == name);

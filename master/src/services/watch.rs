@@ -13,7 +13,7 @@ use tokio::{
 };
 use tonic::Status;
 
-use super::access::Call;
+use super::access::ClientRequest;
 use crate::{driver::view::Changed, leader::cluster_handle::ClusterHandle};
 
 /// Between two messages: what changes meanwhile is told in one.
@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) type Output = Pin<Box<dyn Stream<Item = Result<ClusterChange, Status>> + Send>>;
 
-pub(super) fn watch(handle: &ClusterHandle, call: Arc<Call>) -> Output {
+pub(super) fn watch(handle: &ClusterHandle, call: Arc<ClientRequest>) -> Output {
     let begin = ClusterChange { all: true, ..ClusterChange::default() };
     let changes = stream::unfold(handle.view.changes(), |mut changes| async move {
         let change = next(&mut changes).await?;

@@ -62,7 +62,7 @@ impl WatcherService for WatcherGrpc {
         request: Request<v1::SetWatcherRequest>,
     ) -> Result<Response<v1::WatcherInfo>, Status> {
         let v1::SetWatcherRequest { pause_ms } = *request.get_ref();
-        super::access::Call::of(&request)?.audit(|it| it.detail = format!("pause_ms {pause_ms}"));
+        super::access::ClientRequest::of(&request)?.audit(|it| it.detail = format!("pause_ms {pause_ms}"));
         if pause_ms > PAUSE_MS_MAX {
             return Err(Status::invalid_argument(format!(
                 "cannot pause the watcher for {}: the limit is {}; to turn restarts off, run `gnt-cluster modify -B \

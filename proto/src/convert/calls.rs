@@ -1,7 +1,7 @@
 //! Converts node calls between protobuf and core types.
 
 use muster_core::{
-    calls::{CallAnswer, Image, MirrorStatus, NodeCall, Output, disk_path_key},
+    calls::{CallAnswer, CopyEndpoint, MirrorStatus, NodeCall, Output, disk_path_key},
     devices::{DISKS_MAX, PoolName, VOLUMES_MAX},
     model::Export,
     spec::DiskSpec,
@@ -91,16 +91,16 @@ variants! {
     Ganeti(call) => call.into(), wire => NodeCall::Ganeti(wire.try_into()?);
 }
 
-impl From<Image> for v1::ImageRef {
-    fn from(image: Image) -> Self {
+impl From<CopyEndpoint> for v1::ImageRef {
+    fn from(image: CopyEndpoint) -> Self {
         use v1::image_ref::Image as Wire;
         let (image, volume) = match image {
-            Image::Backup(image) => (Wire::Backup(image.into()), None),
-            Image::Disk { disk } => {
+            CopyEndpoint::Backup(image) => (Wire::Backup(image.into()), None),
+            CopyEndpoint::Disk { disk } => {
                 let (uuid, volume) = split_volume::write(disk);
                 (Wire::DiskUuid(uuid), volume)
             }
-            Image::Export { export, name } => {
+            CopyEndpoint::Export { export, name } => {
                 (Wire::Export(v1::ExportImage { export_uuid: export.to_string(), name }), None)
             }
         };
@@ -108,23 +108,23 @@ impl From<Image> for v1::ImageRef {
     }
 }
 
-impl TryFrom<v1::ImageRef> for Image {
+impl TryFrom<v1::ImageRef> for CopyEndpoint {
     type Error = WireError;
 
     fn try_from(wire: v1::ImageRef) -> Result<Self, WireError> {
         use v1::image_ref::Image as Wire;
         Ok(match wire.image.ok_or(WireError::Missing { field: "image" })? {
             Wire::DiskUuid(disk) => {
-                Image::Disk { disk: split_volume::read("disk_uuid", (disk, wire.volume))? }
+                CopyEndpoint::Disk { disk: split_volume::read("disk_uuid", (disk, wire.volume))? }
             }
-            Wire::Backup(w) => Image::Backup(w.try_into()?),
+            Wire::Backup(w) => CopyEndpoint::Backup(w.try_into()?),
             Wire::Export(w) => {
                 let export = fields::uuid("export_uuid", &w.export_uuid)?;
                 // A file name of ours and nothing else: it becomes part of a path on the node.
                 if !(0..VOLUMES_MAX).any(|index| Export::image(index) == w.name) {
                     return Err(WireError::wrong("name", &w.name, "expected sda.raw to sdq.raw"));
                 }
-                Image::Export { export, name: w.name }
+                CopyEndpoint::Export { export, name: w.name }
             }
         })
     }
@@ -282,7 +282,7 @@ mod tests {
                 }
                 Call::Master(MasterCall::CopyImage { from, to, .. }) => {
                     for image in [from, to] {
-                        assert_eq!(Image::try_from(v1::ImageRef::from(image.clone())), Ok(image));
+                        assert_eq!(CopyEndpoint::try_from(v1::ImageRef::from(image.clone())), Ok(image));
                     }
                 }
                 Call::Master(_) => {}
@@ -328,7 +328,7 @@ mod tests {
             let export =
                 v1::ExportImage { export_uuid: uuid::Uuid::nil().to_string(), name: name.to_owned() };
             let wire = v1::ImageRef { image: Some(v1::image_ref::Image::Export(export)), volume: None };
-            assert!(Image::try_from(wire).is_err(), "{name}");
+            assert!(CopyEndpoint::try_from(wire).is_err(), "{name}");
         }
     }
 }

@@ -2,7 +2,7 @@
 //! refuse what would be carried out wrongly.
 
 use muster_core::{
-    calls::{Feature, Image, NodeCall},
+    calls::{CopyEndpoint, Feature, NodeCall},
     model::Export,
 };
 use prost::Message;
@@ -35,14 +35,14 @@ pub fn unsupported_call(call: &NodeCall) -> Option<String> {
 }
 
 /// Does the same for an image that the node is to read or write.
-pub fn unsupported_image(image: &Image) -> Option<String> {
+pub fn unsupported_image(image: &CopyEndpoint) -> Option<String> {
     match image {
-        Image::Export { name, .. } if ![0, 1].map(Export::image).contains(name) => {
+        CopyEndpoint::Export { name, .. } if ![0, 1].map(Export::image).contains(name) => {
             Some("exports with more than two disks".to_owned())
         }
-        Image::Export { .. } => None,
-        Image::Backup(_) => Some(BACKUPS.to_owned()),
-        Image::Disk { disk } => disk.info.is_some().then(|| POOLS.to_owned()),
+        CopyEndpoint::Export { .. } => None,
+        CopyEndpoint::Backup(_) => Some(BACKUPS.to_owned()),
+        CopyEndpoint::Disk { disk } => disk.info.is_some().then(|| POOLS.to_owned()),
     }
 }
 

@@ -8,7 +8,7 @@ use std::{
 use muster_core::{
     backup_health::{evidence, tasks},
     calls::{
-        BackupCall, BackupImage, Call, CallAnswer, Image, MasterCall, NodeCall, OffsiteCall, Output,
+        BackupCall, BackupImage, Call, CallAnswer, CopyEndpoint, MasterCall, NodeCall, OffsiteCall, Output,
         RemoteTask,
     },
     disk_template::DiskTemplate,
@@ -203,24 +203,26 @@ impl Simulated {
         }
     }
 
-    fn copy(&mut self, site: SiteId, from: &Image, to: &Image) -> Result<(), String> {
+    fn copy(&mut self, site: SiteId, from: &CopyEndpoint, to: &CopyEndpoint) -> Result<(), String> {
         let site = &mut self.sites[site];
-        let content = if let Image::Disk { disk } | Image::Backup(BackupImage::Changes { disk, .. }) = from {
+        let content = if let CopyEndpoint::Disk { disk }
+        | CopyEndpoint::Backup(BackupImage::Changes { disk, .. }) = from
+        {
             site.volumes[&disk.name]
-        } else if let Image::Export { export, .. } = from {
+        } else if let CopyEndpoint::Export { export, .. } = from {
             site.plain[export]
-        } else if let Image::Backup(BackupImage::Layer { directory, name, .. }) = from {
+        } else if let CopyEndpoint::Backup(BackupImage::Layer { directory, name, .. }) = from {
             site.read_generation(*directory, name)?.content
-        } else if let Image::Backup(BackupImage::Remote { snapshot, .. }) = from {
+        } else if let CopyEndpoint::Backup(BackupImage::Remote { snapshot, .. }) = from {
             self.repository.snapshots[snapshot].content
         } else {
             return Ok(());
         };
-        if let Image::Disk { disk } = to {
+        if let CopyEndpoint::Disk { disk } = to {
             site.volumes.insert(disk.name, content);
-        } else if let Image::Export { export, .. } = to {
+        } else if let CopyEndpoint::Export { export, .. } = to {
             site.plain.insert(*export, content);
-        } else if let Image::Backup(BackupImage::Layer { name, .. }) = to {
+        } else if let CopyEndpoint::Backup(BackupImage::Layer { name, .. }) = to {
             // Unchanged data is that of the parent.
             let parent = site.generations[name].parent.as_ref().map(|parent| &site.generations[parent]);
             let is_damaged = parent.is_some_and(|it| it.is_damaged && it.content == content);

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use muster_core::calls::{BackupImage, CallAnswer, Image, MasterCall, Output};
+use muster_core::calls::{BackupImage, CallAnswer, CopyEndpoint, MasterCall, Output};
 
 use super::{
     event::{Answer, Caller, Delivery, Event, NodeId, Request},
@@ -304,7 +304,7 @@ impl Simulation {
         }
         let mut output = Output::default();
         match call {
-            MasterCall::CopyImage { from: Image::Backup(BackupImage::Remote { .. }), .. }
+            MasterCall::CopyImage { from: CopyEndpoint::Backup(BackupImage::Remote { .. }), .. }
                 if self.context.mutated(Mutation::DownloadsNothing) => {}
             MasterCall::CopyImage { from_node, from, to_node, to } => {
                 let content = self.nodes[node_id(from_node)].holdings.read(from);

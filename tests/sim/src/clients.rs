@@ -7,7 +7,7 @@ use std::{
 
 use muster_core::{
     engine::{Dependency, Ending, Job, Priority},
-    ops::{Findings, JobRepair, Op, PendingNode},
+    ops::{AdmissionFacts, JobRepair, Op, PendingNode},
 };
 use muster_master::driver::{Command, QueueFacts, Request, SubmitRefusal};
 
@@ -142,7 +142,7 @@ impl Simulation {
             reason: "a simulation".to_owned(),
             dry_run,
             request_id: request,
-            findings: Some(Findings { pending, ..Findings::default() }),
+            findings: Some(AdmissionFacts { pending, ..AdmissionFacts::default() }),
             depends,
             priority,
             parent: parent.map(|(job, _)| job),

@@ -10,7 +10,8 @@ use crate::{
     model::Cluster,
     names::ProjectName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -29,7 +30,7 @@ impl Operation for GrantAdd {
         title: "grant for",
         action: "grant a role to",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-grant add",
         hooks1: None,
         hooks2: None,

@@ -9,7 +9,8 @@ use crate::{
     model::Cluster,
     names::ProjectName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -27,7 +28,7 @@ impl Operation for GrantRemove {
         title: "removal of a grant of",
         action: "remove a grant of",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-grant remove",
         hooks1: None,
         hooks2: None,

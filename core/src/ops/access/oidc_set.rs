@@ -9,7 +9,8 @@ use crate::{
     locks::Locks,
     model::Cluster,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -24,7 +25,7 @@ impl Operation for OidcSet {
         title: "change of single sign-on for",
         action: "change single sign-on for",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-cluster oidc set, gnt-cluster oidc remove",
         hooks1: None,
         hooks2: None,

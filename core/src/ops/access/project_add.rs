@@ -8,7 +8,7 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::ProjectName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ impl Operation for ProjectAdd {
         title: "creation of project",
         action: "add project",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-project add",
         hooks1: None,
         hooks2: None,

@@ -7,7 +7,7 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::ProjectName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ impl Operation for ProjectModify {
         title: "change of project",
         action: "modify project",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-project modify",
         hooks1: None,
         hooks2: None,

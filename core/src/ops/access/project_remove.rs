@@ -9,7 +9,7 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::ProjectName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ impl Operation for ProjectRemove {
         title: "removal of project",
         action: "remove project",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-project remove",
         hooks1: None,
         hooks2: None,

@@ -10,7 +10,8 @@ use crate::{
     model::Cluster,
     names::{ProjectName, TokenName, UserName},
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -37,7 +38,7 @@ impl Operation for TokenAdd {
         title: "creation of token",
         action: "add token",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Owner,
+        required_role: RequiredRole::Owner,
         command: "gnt-token add",
         hooks1: None,
         hooks2: None,

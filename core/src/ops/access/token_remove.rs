@@ -8,7 +8,8 @@ use crate::{
     model::Cluster,
     names::{TokenName, UserName},
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -24,7 +25,7 @@ impl Operation for TokenRemove {
         title: "removal of token",
         action: "remove token",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Owner,
+        required_role: RequiredRole::Owner,
         command: "gnt-token remove",
         hooks1: None,
         hooks2: None,

@@ -9,7 +9,8 @@ use crate::{
     model::Cluster,
     names::{GroupName, UserName},
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -26,7 +27,7 @@ impl Operation for UserAdd {
         title: "creation of user",
         action: "add user",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-user add",
         hooks1: None,
         hooks2: None,

@@ -9,7 +9,8 @@ use crate::{
     model::Cluster,
     names::{GroupName, UserName},
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -28,7 +29,7 @@ impl Operation for UserModify {
         title: "change of user",
         action: "modify user",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Owner,
+        required_role: RequiredRole::Owner,
         command: "gnt-user modify",
         hooks1: None,
         hooks2: None,

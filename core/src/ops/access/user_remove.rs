@@ -10,7 +10,8 @@ use crate::{
     model::Cluster,
     names::UserName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -25,7 +26,7 @@ impl Operation for UserRemove {
         title: "removal of user",
         action: "remove user",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-user remove",
         hooks1: None,
         hooks2: None,

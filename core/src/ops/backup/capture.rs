@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use crate::{
-    calls::{BackupCall, BackupImage, Image},
+    calls::{BackupCall, BackupImage, CopyEndpoint},
     model::{Cluster, Disk, Instance, backup::sort_by_age},
     ops::{Plan, common::plan_parts},
 };
@@ -40,7 +40,7 @@ pub(crate) fn plan(
 }
 
 /// Names the data of a captured disk. See [`BackupImage`] for `parent_mib`.
-pub(crate) fn image(instance: &Instance, disk: &Disk, parent_mib: Option<u64>) -> Image {
+pub(crate) fn image(instance: &Instance, disk: &Disk, parent_mib: Option<u64>) -> CopyEndpoint {
     let (instance, size_mib) = (instance.uuid, disk.size_mib);
-    Image::Backup(BackupImage::Changes { instance, disk: disk.volume.clone(), size_mib, parent_mib })
+    CopyEndpoint::Backup(BackupImage::Changes { instance, disk: disk.volume.clone(), size_mib, parent_mib })
 }

@@ -18,7 +18,7 @@ use crate::{
     offsite::{OffsiteChange, Proof},
     ops::{
         BackupChoice, CheckInput, Condition, ImportSource, Inquiry, InstanceAdd, KnownName, ObjectKind,
-        Omitted, Operation, PlacementOptions, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
+        Omitted, Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
         common::{
             lookup,
             mirroring::{self, StartOptions},
@@ -127,7 +127,7 @@ impl Operation for BackupDrill {
         title: "restore drill of",
         action: "prove a backup of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-backup drill",
         hooks1: None,
         hooks2: None,

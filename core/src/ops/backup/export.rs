@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{capture, deletion, generation, owners};
 use crate::{
-    calls::{Call, Image, NodeCall},
+    calls::{Call, CopyEndpoint, NodeCall},
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
@@ -18,7 +18,7 @@ use crate::{
     names::{InstanceName, NodeName, RemoteName, ScheduleName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, Inquiry, KnownName, ObjectKind, Operation, Plan, Properties,
-        Refusal, Row, Submitter,
+        Refusal, RequiredRole, Row,
         common::{
             guest, hooks, lookup,
             mirroring::{self, StartOptions},
@@ -187,7 +187,7 @@ impl Operation for BackupExport {
         title: "export of",
         action: "export",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&[
+        required_role: RequiredRole::Team(&[
             "instance",
             "node",
             "no_shutdown",
@@ -320,7 +320,7 @@ impl Operation for BackupExport {
         let live = instance.up && self.no_shutdown && given.cluster.hypervisor.writes_to_disks();
         let copies = instance.disks.iter().enumerate().map(|(index, disk)| {
             let from = if live { capture::image(instance, disk, None) } else { volumes::image(&disk.volume) };
-            let to = Image::Export { export: export.uuid, name: Export::image(index) };
+            let to = CopyEndpoint::Export { export: export.uuid, name: Export::image(index) };
             plan_parts::copy((&instance.primary, from), (&self.node, to))
         });
         let copy_all = |plan| copies.fold(plan, Plan::harmless);

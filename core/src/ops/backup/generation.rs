@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     access::CallerKind,
-    calls::{BackupCall, BackupImage, GenerationRef, Image},
+    calls::{BackupCall, BackupImage, CopyEndpoint, GenerationRef},
     edit::Edit,
     model::{
         Cluster, Disk, Export, ExportedDisk, Instance,
@@ -220,19 +220,26 @@ pub(super) fn plan(
         let size_mib = disk.size_mib;
         let parent_mib = parent.map(|it| predecessor_mib(it, index, disk)).filter(|mib| *mib != size_mib);
         if parent.is_some() && parent_mib != Some(0) {
-            let from = Image::Backup(BackupImage::Checksums {
+            let from = CopyEndpoint::Backup(BackupImage::Checksums {
                 directory,
                 name: name.clone(),
                 index,
                 size_mib,
                 parent_mib,
             });
-            let to =
-                Image::Backup(BackupImage::Baseline { instance: instance.uuid, volume: disk.volume.name });
+            let to = CopyEndpoint::Backup(BackupImage::Baseline {
+                instance: instance.uuid,
+                volume: disk.volume.name,
+            });
             plan = plan.harmless(plan_parts::copy((&op.node, from), (primary, to)));
         }
-        let to =
-            Image::Backup(BackupImage::Layer { directory, name: name.clone(), index, size_mib, parent_mib });
+        let to = CopyEndpoint::Backup(BackupImage::Layer {
+            directory,
+            name: name.clone(),
+            index,
+            size_mib,
+            parent_mib,
+        });
         plan.harmless(plan_parts::copy((primary, capture::image(instance, disk, parent_mib)), (&op.node, to)))
     };
     let copy_all = |plan| instance.disks.iter().enumerate().fold(plan, copy_disk);

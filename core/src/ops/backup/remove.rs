@@ -9,8 +9,8 @@ use crate::{
     model::{Cluster, Export},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common::lookup,
-        examples,
+        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
+        common::lookup, examples,
     },
 };
 
@@ -133,7 +133,7 @@ impl Operation for BackupRemove {
         title: "removal of the export of",
         action: "remove the export of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "node", "generation", "all", "uuid"]),
+        required_role: RequiredRole::Team(&["instance", "node", "generation", "all", "uuid"]),
         command: "gnt-backup remove",
         // As in Ganeti.
         hooks1: None,

@@ -18,8 +18,8 @@ use crate::{
     offsite::{Listing, OffsiteChange, Remote},
     ops::{
         BackupChoice, CheckInput, FollowUp, Inquiry, InstanceRestore, InstanceStart, ObjectKind, Operation,
-        PlacementOptions, Plan, Properties, Refusal, RemoteModify, RemoteSettings, Row, SubmitContext,
-        Submitter, common::lookup, examples,
+        PlacementOptions, Plan, Properties, Refusal, RemoteModify, RemoteSettings, RequiredRole, Row,
+        SubmitContext, common::lookup, examples,
     },
 };
 
@@ -179,7 +179,7 @@ impl Operation for SiteRestore {
         title: "restore of the site from remote",
         action: "restore the site from remote",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-backup restore-site",
         hooks1: None,
         hooks2: None,

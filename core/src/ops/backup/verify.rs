@@ -9,8 +9,8 @@ use crate::{
     model::{Cluster, Export},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, common::lookup, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, common::lookup, examples,
     },
 };
 
@@ -29,7 +29,7 @@ impl Operation for BackupVerify {
         title: "verification of the backups of",
         action: "verify the backups of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "node", "generation"]),
+        required_role: RequiredRole::Team(&["instance", "node", "generation"]),
         command: "gnt-backup verify",
         hooks1: None,
         hooks2: None,

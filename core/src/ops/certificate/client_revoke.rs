@@ -7,7 +7,7 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::ClientName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, examples},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, examples},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ impl Operation for ClientCertificateRevoke {
         title: "revocation of the certificate of client",
         action: "revoke the certificate of client",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-cluster client-cert revoke",
         hooks1: None,
         hooks2: None,

@@ -10,7 +10,7 @@ use crate::{
     model::{Client, Cluster},
     names::ClientName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, access,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, access,
         common::plan_parts, examples,
     },
 };
@@ -35,7 +35,7 @@ impl Operation for ClientCertificateSign {
         title: "certificate for client",
         action: "issue a certificate to client",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-cluster client-cert sign",
         hooks1: None,
         hooks2: None,

@@ -10,7 +10,8 @@ use crate::{
     model::Cluster,
     names::NodeName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common::lookup, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, common::lookup,
+        examples,
     },
 };
 
@@ -28,7 +29,7 @@ impl Operation for CertificatesRenew {
         title: "certificate renewal for",
         action: "renew the certificates of",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-cluster renew-certs",
         hooks1: None,
         hooks2: None,

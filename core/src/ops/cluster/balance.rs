@@ -10,7 +10,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, DisksReplace, FollowUp, InstanceMigrate, KnownName, ObjectKind, Op, Operation, Plan,
-        Refusal, Row, SubmitContext, Submitter, common::plan_parts, examples,
+        Refusal, RequiredRole, Row, SubmitContext, common::plan_parts, examples,
     },
 };
 
@@ -77,7 +77,7 @@ impl Operation for ClusterBalance {
         title: "balancing of",
         action: "balance",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-cluster balance",
         hooks1: None,
         hooks2: None,

@@ -9,7 +9,7 @@ use crate::{
     model::Cluster,
     names::{ClusterName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter, backup::remove,
+        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, backup::remove,
         common::hooks, examples,
     },
 };
@@ -26,7 +26,7 @@ impl Operation for ClusterDestroy {
         title: "destruction of cluster",
         action: "destroy cluster",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-cluster destroy",
         hooks1: None,
         hooks2: Some(HookRow::post_only("cluster-destroy", "OP_CLUSTER_DESTROY", hooks::MASTER)),

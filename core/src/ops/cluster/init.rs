@@ -18,7 +18,7 @@ use crate::{
     node_access::{FilePath, NodeAccessChange},
     ops::{
         CheckInput, ClusterModify, FollowUp, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal,
-        Row, Submitter,
+        RequiredRole, Row,
         common::{addresses, hooks},
         examples,
     },
@@ -68,7 +68,7 @@ impl Operation for ClusterInit {
         title: "creation of cluster",
         action: "create cluster",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Local,
+        required_role: RequiredRole::Local,
         command: "gnt-cluster init",
         hooks1: Some(HookRow::both("cluster-init", "OP_CLUSTER_INIT", hooks::MASTER)),
         hooks2: Some(HookRow::post_only("cluster-init", "OP_CLUSTER_POST_INIT", hooks::MASTER)),

@@ -10,8 +10,8 @@ use crate::{
     model::{Cluster, Node, NodeMode},
     names::NodeName,
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole,
+        Row,
         common::{hooks, lookup},
         examples,
     },
@@ -40,7 +40,7 @@ impl Operation for MasterFailover {
         title: "master failover to",
         action: "fail over the master to",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Local,
+        required_role: RequiredRole::Local,
         command: "gnt-cluster master-failover",
         hooks1: Some(HookRow::new(
             "master-failover",

@@ -16,7 +16,7 @@ use crate::{
     node_access::NodeAccessChange,
     ops::{
         Change, CheckInput, DirectoryChange, GlobalGuard, HookLimitsChange, HookRow, Hooks, ObjectKind,
-        Operation, Plan, Properties, Refusal, Row, Submitter,
+        Operation, Plan, Properties, Refusal, RequiredRole, Row,
         common::{addresses, hooks},
         examples,
     },
@@ -140,7 +140,7 @@ impl Operation for ClusterModify {
         title: "change of parameters of",
         action: "modify",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-cluster modify",
         hooks1: None,
         hooks2: Some(HookRow::both("cluster-modify", "OP_CLUSTER_SET_PARAMS", hooks::MASTER)),

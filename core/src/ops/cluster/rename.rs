@@ -9,7 +9,7 @@ use crate::{
     model::Cluster,
     names::ClusterName,
     ops::{
-        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common::hooks,
+        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, common::hooks,
         examples,
     },
 };
@@ -26,7 +26,7 @@ impl Operation for ClusterRename {
         title: "renaming of",
         action: "rename",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-cluster rename",
         hooks1: None,
         hooks2: Some(HookRow::new("cluster-rename", "OP_CLUSTER_RENAME", hooks::MASTER, hooks::ALL_NODES)),

@@ -11,7 +11,7 @@ use crate::{
     model::{Cluster, NodeMode, Roll, RollStage},
     names::NodeName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
         common::{lookup, plan_parts},
         examples,
         node::{maintenance, roll::proceed},
@@ -114,7 +114,7 @@ impl Operation for ClusterRoll {
         title: "roll of",
         action: "roll",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-cluster roll",
         hooks1: None,
         hooks2: None,

@@ -8,8 +8,8 @@ use crate::{
     locks::Locks,
     model::Cluster,
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Properties, Refusal, Row,
-        Submitter, common::hooks, examples,
+        CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Properties, Refusal,
+        RequiredRole, Row, common::hooks, examples,
     },
 };
 
@@ -23,7 +23,7 @@ impl Operation for ClusterVerify {
         title: "verification of",
         action: "verify",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-cluster verify",
         hooks1: None,
         hooks2: Some(HookRow::post_only("cluster-verify", "OP_CLUSTER_VERIFY_GROUP", hooks::ALL_NODES)),

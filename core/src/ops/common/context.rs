@@ -64,7 +64,7 @@ pub struct SubmitContext {
     /// Whether some of those sizes are made up, so that the instance policy must not judge them.
     #[serde(skip)]
     pub has_stand_ins: bool,
-    /// Whether the job has yet to pass admission, which supplies the [`Findings`].
+    /// Whether the job has yet to pass admission, which supplies the [`AdmissionFacts`](crate::ops::AdmissionFacts).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_admission: bool,
     /// Identifies what the client asked for under its request ID. Jobs from before 0.3.0 have none.

@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use super::{allocation, hooks, lookup};
 use crate::{
-    calls::{BackupCall, Call, HostCall, HotplugChange, Image, MasterCall, NodeCall},
+    calls::{BackupCall, Call, CopyEndpoint, HostCall, HotplugChange, MasterCall, NodeCall},
     devices::VolumeRef,
     disk_template::Reach,
     locks::{LockName, Locks},
@@ -145,7 +145,7 @@ pub(crate) fn plan_stop(plan: Plan, cluster: &Cluster, instance: &Instance, time
 }
 
 /// Copies an image from a node to a node.
-pub(crate) fn copy(from: (&NodeName, Image), to: (&NodeName, Image)) -> Call {
+pub(crate) fn copy(from: (&NodeName, CopyEndpoint), to: (&NodeName, CopyEndpoint)) -> Call {
     Call::Master(MasterCall::CopyImage {
         from_node: from.0.clone(),
         from: from.1,

@@ -1,6 +1,6 @@
 //! The properties by which the engine and the master treat an operation, in place of lists of operations.
 
-use crate::ops::{Op, Submitter};
+use crate::ops::{Op, RequiredRole};
 
 /// The properties of an operation that may depend on its parameters. Most operations have none of them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -66,9 +66,9 @@ pub enum Rescue {
 
 impl Op {
     /// Returns the role that it requires with these parameters.
-    pub fn submitter(&self) -> Submitter {
+    pub fn required_role(&self) -> RequiredRole {
         let needs_admin = self.properties().needs_admin || !self.adopted().is_empty();
-        if needs_admin { Submitter::Admin } else { self.row().submitter }
+        if needs_admin { RequiredRole::Admin } else { self.row().required_role }
     }
 
     /// Whether `global-pre.d` runs before it.

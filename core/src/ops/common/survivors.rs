@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::lookup;
 use crate::{
-    calls::{Call, Cleanup, Image, MasterCall, MirrorCall, NodeCall, Sync, VolumeCall},
+    calls::{Call, Cleanup, CopyEndpoint, MasterCall, MirrorCall, NodeCall, Sync, VolumeCall},
     devices::Device,
     model::{Cluster, Disk, Instance},
     names::NodeName,
@@ -107,13 +107,13 @@ fn destroys(call: &Call, volume: &VolumeRef) -> bool {
     }
     matches!(
         call,
-        Call::Node(_, NodeCall::DiskRemove { disk }) | Call::Master(MasterCall::CopyImage { to: Image::Disk { disk }, .. })
+        Call::Node(_, NodeCall::DiskRemove { disk }) | Call::Master(MasterCall::CopyImage { to: CopyEndpoint::Disk { disk }, .. })
             if disk.name == volume.name
     )
 }
 
 fn is_copy(call: &Call, from: &VolumeRef, to: &VolumeRef) -> bool {
-    matches!(call, Call::Master(MasterCall::CopyImage { from: Image::Disk { disk }, .. }) if disk == from)
+    matches!(call, Call::Master(MasterCall::CopyImage { from: CopyEndpoint::Disk { disk }, .. }) if disk == from)
         && destroys(call, to)
 }
 

@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::{lookup, plan_parts};
 use crate::{
-    calls::{Call, Image, NodeCall, VolumeCall},
+    calls::{Call, CopyEndpoint, NodeCall, VolumeCall},
     devices::{DeviceChange, DeviceName, DiskSettings, Slot},
     locks::{LockName, Locks},
     model::{Cluster, Disk, Instance},
@@ -158,8 +158,8 @@ pub(crate) fn remove(node: &NodeName, volume: &VolumeRef) -> Call {
     Call::Node(node.clone(), NodeCall::DiskRemove { disk: volume.clone() })
 }
 
-pub(crate) fn image(volume: &VolumeRef) -> Image {
-    Image::Disk { disk: volume.clone() }
+pub(crate) fn image(volume: &VolumeRef) -> CopyEndpoint {
+    CopyEndpoint::Disk { disk: volume.clone() }
 }
 
 /// Checks that an added pool takes new volumes on a node, unless the plan does so already.

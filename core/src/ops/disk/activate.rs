@@ -10,7 +10,7 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
         common::{plan_parts, volumes},
         examples,
     },
@@ -27,7 +27,7 @@ impl Operation for DisksActivate {
         title: "activation of the disks of",
         action: "activate the disks of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-instance activate-disks",
         hooks1: None,
         hooks2: None,

@@ -8,7 +8,7 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
         common::{lookup, plan_parts, volumes},
         examples,
     },
@@ -25,7 +25,7 @@ impl Operation for DisksDeactivate {
         title: "deactivation of the disks of",
         action: "deactivate the disks of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-instance deactivate-disks",
         hooks1: None,
         hooks2: None,

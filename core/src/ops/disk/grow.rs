@@ -15,7 +15,7 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
-        Refusal, Row, Submitter,
+        Refusal, RequiredRole, Row,
         common::{hooks, lookup, mirroring, plan_parts},
         examples,
         instance::parts::disks,
@@ -53,7 +53,7 @@ impl Operation for DiskGrow {
         title: "growth of a disk of",
         action: "grow a disk of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "disk", "by_mib", "absolute"]),
+        required_role: RequiredRole::Team(&["instance", "disk", "by_mib", "absolute"]),
         command: "gnt-instance grow-disk",
         hooks1: None,
         hooks2: Some(HookRow::both("disk-grow", "OP_INSTANCE_GROW_DISK", hooks::INSTANCE_NODES)),

@@ -14,7 +14,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
-        Properties, Refusal, Row, Submitter,
+        Properties, Refusal, RequiredRole, Row,
         common::{allocation, hooks, lookup, mirroring, plan_parts, volumes},
         examples,
     },
@@ -100,7 +100,7 @@ impl Operation for DisksRecreate {
         title: "recreation of disks of",
         action: "recreate the disks of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-instance recreate-disks",
         hooks1: None,
         hooks2: Some(HookRow::both(

@@ -13,7 +13,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, MirrorsSync, ObjectKind, OpenRoles, Operation,
-        PlacementOptions, Plan, Properties, Refusal, Row, Submitter,
+        PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row,
         common::{
             allocation, hooks, lookup,
             mirroring::{self, Replica},
@@ -160,7 +160,7 @@ impl Operation for DisksReplace {
         title: "replacement of disks of",
         action: "replace the disks of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-instance replace-disks",
         hooks1: Some(HookRow::both(
             "mirror-replace",

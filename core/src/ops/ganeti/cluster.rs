@@ -13,7 +13,8 @@ use crate::{
     model::{Cluster, Custody},
     names::NodeName,
     ops::{
-        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
+        SubmitContext,
     },
 };
 
@@ -32,7 +33,7 @@ impl Operation for GanetiClusterImport {
         title: "import of Ganeti's settings into",
         action: "import Ganeti's settings into",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt import ganeti cluster",
         hooks1: None,
         hooks2: None,

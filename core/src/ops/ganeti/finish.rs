@@ -11,7 +11,8 @@ use crate::{
     model::{Cluster, CopyState, Custody, Instance, Origin, Tracked, Transition},
     names::InstanceName,
     ops::{
-        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
+        SubmitContext,
     },
     text,
 };
@@ -105,7 +106,7 @@ impl Operation for GanetiFinish {
         title: "end of the move from Ganeti into",
         action: "finish the move from Ganeti into",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt import ganeti finish",
         hooks1: None,
         hooks2: None,

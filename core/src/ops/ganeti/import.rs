@@ -17,7 +17,7 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, Inquiry, InstanceStart, IpChange, ObjectKind, Operation, Plan,
-        Properties, Refusal, Row, SubmitContext, Submitter,
+        Properties, Refusal, RequiredRole, Row, SubmitContext,
         common::{allocation, guest, hooks, lookup, mirroring, plan_parts},
     },
     spec::GuestSpec,
@@ -91,7 +91,7 @@ impl Operation for GanetiInstanceImport {
         title: "import of",
         action: "import",
         object: ObjectKind::Instance,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt import ganeti instance",
         hooks1: None,
         hooks2: Some(HookRow::both("instance-takeover", "OP_GANETI_INSTANCE_IMPORT", hooks::INSTANCE_NODES)),

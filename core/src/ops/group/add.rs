@@ -10,7 +10,7 @@ use crate::{
     model::Cluster,
     names::GroupName,
     ops::{
-        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{hooks, lookup, plan_parts},
         examples,
     },
@@ -32,7 +32,7 @@ impl Operation for GroupAdd {
         title: "addition of group",
         action: "add group",
         object: ObjectKind::Group,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-group add",
         hooks1: None,
         hooks2: Some(HookRow::both("group-add", "OP_GROUP_ADD", hooks::MASTER)),

@@ -9,7 +9,8 @@ use crate::{
     model::Cluster,
     names::{GroupName, NodeName},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, common::lookup, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, common::lookup,
+        examples,
     },
 };
 
@@ -49,7 +50,7 @@ impl Operation for GroupAssignNodes {
         title: "assignment of nodes to group",
         action: "assign nodes to group",
         object: ObjectKind::Group,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-group assign-nodes",
         hooks1: None,
         hooks2: None,

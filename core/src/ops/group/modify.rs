@@ -11,7 +11,7 @@ use crate::{
     model::Cluster,
     names::GroupName,
     ops::{
-        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{hooks, lookup},
         examples,
     },
@@ -40,7 +40,7 @@ impl Operation for GroupModify {
         title: "change of group",
         action: "modify group",
         object: ObjectKind::Group,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-group modify",
         hooks1: None,
         hooks2: Some(HookRow::both("group-modify", "OP_GROUP_SET_PARAMS", hooks::MASTER)),

@@ -9,7 +9,7 @@ use crate::{
     model::Cluster,
     names::GroupName,
     ops::{
-        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{hooks, lookup},
         examples,
     },
@@ -26,7 +26,7 @@ impl Operation for GroupRemove {
         title: "removal of group",
         action: "remove group",
         object: ObjectKind::Group,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-group remove",
         hooks1: None,
         hooks2: Some(HookRow::both("group-remove", "OP_GROUP_REMOVE", hooks::MASTER)),

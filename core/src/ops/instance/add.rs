@@ -20,7 +20,7 @@ use crate::{
     notes::Notes,
     ops::{
         CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind, OpenRoles, Operation,
-        OsNodes, OsUse, PlacementOptions, Plan, Properties, Refusal, Row, Submitter,
+        OsNodes, OsUse, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row,
         common::{
             guest, hooks, lookup,
             mirroring::{self, StartOptions},
@@ -311,7 +311,7 @@ impl Operation for InstanceAdd {
         title: "creation of",
         action: "create",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&[
+        required_role: RequiredRole::Team(&[
             "name",
             "template",
             "pool",

@@ -8,7 +8,8 @@ use crate::{
     model::Cluster,
     names::InstanceName,
     ops::{
-        CheckInput, FollowUp, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, FollowUp, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
+        SubmitContext,
         desired::{ExpectedChanges, InstanceDescription},
         examples,
     },
@@ -61,7 +62,7 @@ impl Operation for InstanceApply {
         title: "application of the description of",
         action: "apply the description of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&[
+        required_role: RequiredRole::Team(&[
             "name",
             "rename_from",
             "description",

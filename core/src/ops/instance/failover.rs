@@ -15,7 +15,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, Condition, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
-        Plan, Properties, Refusal, Rescue, Row, Submitter,
+        Plan, Properties, Refusal, RequiredRole, Rescue, Row,
         common::{
             guest, hooks, lookup,
             mirroring::{self, Replica, StartOptions},
@@ -151,7 +151,7 @@ impl Operation for InstanceFailover {
         title: "failover of",
         action: "fail over",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-instance failover",
         hooks1: Some(HookRow::both("instance-failover", "OP_INSTANCE_FAILOVER", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::new(

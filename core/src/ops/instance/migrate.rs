@@ -15,7 +15,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions, Plan,
-        Properties, Refusal, Row, Submitter,
+        Properties, Refusal, RequiredRole, Row,
         common::{hooks, plan_parts},
         examples,
         instance::r#move::{self, InstanceMove},
@@ -147,7 +147,7 @@ impl Operation for InstanceMigrate {
         title: "migration of",
         action: "migrate",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-instance migrate",
         hooks1: None,
         hooks2: Some(HookRow::both("instance-migrate", "OP_INSTANCE_MIGRATE", hooks::MOVED)),

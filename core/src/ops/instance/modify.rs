@@ -25,7 +25,7 @@ use crate::{
     notes::Notes,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, OsNodes, OsUse,
-        PlacementOptions, Plan, Properties, Refusal, Row, Submitter,
+        PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row,
         common::{guest, hooks, lookup, mirroring, plan_parts, volumes},
         examples,
     },
@@ -307,7 +307,7 @@ impl Operation for InstanceModify {
         title: "change of",
         action: "modify",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&[
+        required_role: RequiredRole::Team(&[
             "instance",
             "disks",
             "nics",

@@ -12,7 +12,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, OpenRoles, Operation, PlacementOptions,
-        Plan, Properties, Refusal, Row, Submitter,
+        Plan, Properties, Refusal, RequiredRole, Row,
         common::{
             allocation, guest, hooks, lookup,
             mirroring::{self, StartOptions},
@@ -70,7 +70,7 @@ impl Operation for InstanceMove {
         title: "move of",
         action: "move",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-instance move",
         hooks1: None,
         hooks2: Some(HookRow::both(

@@ -9,8 +9,8 @@ use crate::{
     locks::Locks,
     model::Cluster,
     ops::{
-        CheckInput, FollowUp, InstanceAdd, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        SubmitContext, Submitter, examples,
+        CheckInput, FollowUp, InstanceAdd, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole,
+        Row, SubmitContext, examples,
     },
     storage::VolumeId,
 };
@@ -39,7 +39,7 @@ impl Operation for InstanceMultiAlloc {
         title: "creation of a batch of instances in",
         action: "create a batch of instances in",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Team(&["instances"]),
+        required_role: RequiredRole::Team(&["instances"]),
         command: "gnt-instance batch-create",
         hooks1: None,
         hooks2: None,
@@ -108,8 +108,8 @@ mod tests {
     #[test]
     fn only_admins_adopt_volumes_in_a_batch() {
         let (_, _, mut batch) = InstanceMultiAlloc::examples().remove(0);
-        assert_eq!(Op::from(batch.clone()).submitter(), InstanceMultiAlloc::ROW.submitter);
+        assert_eq!(Op::from(batch.clone()).required_role(), InstanceMultiAlloc::ROW.required_role);
         batch.instances[1].disks = examples::devices(&["0:vg=xenvg,adopt=old"]);
-        assert_eq!(Op::from(batch).submitter(), Submitter::Admin);
+        assert_eq!(Op::from(batch).required_role(), RequiredRole::Admin);
     }
 }

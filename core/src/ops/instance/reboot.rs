@@ -11,7 +11,7 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{
             guest, hooks,
             mirroring::{self, StartOptions},
@@ -65,7 +65,7 @@ impl Operation for InstanceReboot {
         title: "reboot of",
         action: "reboot",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "kind", "shutdown_timeout_s"]),
+        required_role: RequiredRole::Team(&["instance", "kind", "shutdown_timeout_s"]),
         command: "gnt-instance reboot",
         hooks1: None,
         hooks2: Some(HookRow::both("instance-reboot", "OP_INSTANCE_REBOOT", hooks::INSTANCE_NODES)),

@@ -7,7 +7,7 @@ use crate::{
     model::{Cluster, Instance},
     ops::{
         CheckInput, FollowUp, InstanceReinstall, InstanceShutdown, InstanceStart, KnownName, ObjectKind,
-        Operation, OsNodes, OsUse, Plan, Refusal, Row, SubmitContext, Submitter, common::lookup, examples,
+        Operation, OsNodes, OsUse, Plan, Refusal, RequiredRole, Row, SubmitContext, common::lookup, examples,
     },
 };
 
@@ -42,7 +42,7 @@ impl Operation for InstanceRebuild {
         title: "rebuild of",
         action: "rebuild",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["reinstall", "start"]),
+        required_role: RequiredRole::Team(&["reinstall", "start"]),
         command: "",
         hooks1: None,
         hooks2: None,

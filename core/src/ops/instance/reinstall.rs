@@ -11,7 +11,7 @@ use crate::{
     names::{InstanceName, OsName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, OsNodes, OsUse, Plan, Properties,
-        Refusal, Row, Submitter,
+        Refusal, RequiredRole, Row,
         common::{guest, hooks, mirroring, plan_parts},
         examples,
     },
@@ -68,7 +68,7 @@ impl Operation for InstanceReinstall {
         title: "reinstallation of",
         action: "reinstall",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "os", "after_shutdown", "cloud_init"]),
+        required_role: RequiredRole::Team(&["instance", "os", "after_shutdown", "cloud_init"]),
         command: "gnt-instance reinstall",
         hooks1: None,
         hooks2: Some(HookRow::both("instance-reinstall", "OP_INSTANCE_REINSTALL", hooks::INSTANCE_NODES)),

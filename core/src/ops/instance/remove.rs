@@ -10,8 +10,8 @@ use crate::{
     names::{InstanceName, NodeName},
     offsite::OffsiteChange,
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole,
+        Row,
         common::{hooks, lookup, plan_parts, volumes},
         examples, snapshot,
     },
@@ -43,7 +43,7 @@ impl Operation for InstanceRemove {
         title: "removal of",
         action: "remove",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "shutdown_timeout_s"]),
+        required_role: RequiredRole::Team(&["instance", "shutdown_timeout_s"]),
         command: "gnt-instance remove",
         hooks1: Some(HookRow::both("instance-remove", "OP_INSTANCE_REMOVE", hooks::MASTER)),
         hooks2: Some(HookRow::new(

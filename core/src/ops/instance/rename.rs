@@ -10,7 +10,7 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{hooks, mirroring, plan_parts},
         examples,
     },
@@ -31,7 +31,7 @@ impl Operation for InstanceRename {
         title: "renaming of",
         action: "rename",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "new_name"]),
+        required_role: RequiredRole::Team(&["instance", "new_name"]),
         command: "gnt-instance rename",
         hooks1: None,
         hooks2: Some(HookRow::both("instance-rename", "OP_INSTANCE_RENAME", hooks::INSTANCE_NODES)),

@@ -21,7 +21,7 @@ use crate::{
     offsite::OffsiteChange,
     ops::{
         BackupChoice, CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind, OpenRoles,
-        Operation, PlacementOptions, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
+        Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
         backup::hardware,
         common::{guest, hooks, lookup, mirroring, plan_parts, volumes},
         disk::recreate::check_nodes,
@@ -208,7 +208,7 @@ impl Operation for InstanceRestore {
         title: "restore of",
         action: "restore",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-backup restore",
         hooks1: Some(HookRow::both("instance-restore", "OP_INSTANCE_RESTORE", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-restore", "OP_INSTANCE_RESTORE", hooks::INSTANCE_NODES)),

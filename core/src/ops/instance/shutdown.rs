@@ -9,7 +9,7 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{hooks, lookup, mirroring, plan_parts},
         examples,
         node::fencing::{self, OldPrimary},
@@ -51,7 +51,7 @@ impl Operation for InstanceShutdown {
         title: "shutdown of",
         action: "shut down",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "timeout_s", "force"]),
+        required_role: RequiredRole::Team(&["instance", "timeout_s", "force"]),
         command: "gnt-instance shutdown",
         hooks1: Some(HookRow::both("instance-shutdown", "OP_INSTANCE_SHUTDOWN", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-stop", "OP_INSTANCE_SHUTDOWN", hooks::INSTANCE_NODES)),

@@ -9,8 +9,8 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Rescue, Row,
-        Submitter,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal,
+        RequiredRole, Rescue, Row,
         common::{
             guest, hooks,
             mirroring::{self, StartOptions},
@@ -121,7 +121,7 @@ impl Operation for InstanceStart {
         title: "start of",
         action: "start",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "hv"]),
+        required_role: RequiredRole::Team(&["instance", "hv"]),
         command: "gnt-instance start",
         hooks1: Some(HookRow::both("instance-start", "OP_INSTANCE_STARTUP", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-start", "OP_INSTANCE_STARTUP", hooks::INSTANCE_NODES)),

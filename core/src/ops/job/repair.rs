@@ -12,7 +12,7 @@ use crate::{
     model::{Cluster, Instance, Unconfirmed},
     names::NodeName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Repair, Row, Submitter,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Repair, RequiredRole, Row,
         common::plan_parts::guest_start, examples,
     },
     spec::{GuestSpec, NicSpec},
@@ -176,7 +176,7 @@ impl Operation for JobRepair {
         title: "repair of job",
         action: "repair job",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-job repair",
         hooks1: None,
         hooks2: None,

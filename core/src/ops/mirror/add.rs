@@ -13,7 +13,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
-        Refusal, Row, Submitter,
+        Refusal, RequiredRole, Row,
         common::{allocation, hooks, lookup, mirroring, plan_parts},
         examples,
     },
@@ -63,7 +63,7 @@ impl Operation for MirrorAdd {
         title: "addition of a mirror to",
         action: "add a mirror to",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-instance add-mirror",
         hooks1: Some(HookRow::both("mirror-add", "OP_INSTANCE_ADD_MDDRBD", hooks::INSTANCE_NODES_AND_NEW)),
         hooks2: Some(HookRow::both("mirror-add", "OP_INSTANCE_ADD_MDDRBD", hooks::INSTANCE_NODES_AND_NEW)),

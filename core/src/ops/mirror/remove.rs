@@ -13,7 +13,7 @@ use crate::{
     model::{Cluster, Instance, Mirror},
     names::InstanceName,
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{hooks, lookup, mirroring},
         examples,
     },
@@ -43,7 +43,7 @@ impl Operation for MirrorRemove {
         title: "removal of a mirror of",
         action: "remove a mirror from",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-instance remove-mirror",
         hooks1: Some(HookRow::both("mirror-remove", "OP_INSTANCE_REMOVE_MDDRBD", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("mirror-remove", "OP_INSTANCE_REMOVE_MDDRBD", hooks::INSTANCE_NODES)),

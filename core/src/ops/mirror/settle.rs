@@ -9,7 +9,8 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, GlobalGuard, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter,
+        CheckInput, GlobalGuard, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
+        Row,
         common::{lookup, mirroring, plan_parts},
         examples,
     },
@@ -27,7 +28,7 @@ impl Operation for MirrorsSettle {
         title: "check of the mirrors of",
         action: "check the mirrors of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "",
         hooks1: None,
         hooks2: None,

@@ -9,7 +9,7 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{lookup, mirroring, plan_parts},
         examples,
     },
@@ -27,7 +27,7 @@ impl Operation for MirrorsSync {
         title: "synchronisation of the mirrors of",
         action: "synchronize the mirrors of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-instance sync-mirrors",
         hooks1: None,
         hooks2: None,

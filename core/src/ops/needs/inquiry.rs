@@ -46,7 +46,7 @@ pub enum Inquiry<'a> {
 
 /// The parts of a [`SubmitContext`] that admission finds.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Findings {
+pub struct AdmissionFacts {
     pub pending: Option<PendingNode>,
     pub node_facts: Option<NodeFacts>,
     pub unfit_nodes: BTreeMap<NodeName, String>,
@@ -56,8 +56,8 @@ pub struct Findings {
 impl SubmitContext {
     /// Returns the context of a job that has been admitted.
     #[must_use]
-    pub fn admitted(self, findings: Findings) -> Self {
-        let Findings { pending, node_facts, unfit_nodes, adopted_mib } = findings;
+    pub fn admitted(self, findings: AdmissionFacts) -> Self {
+        let AdmissionFacts { pending, node_facts, unfit_nodes, adopted_mib } = findings;
         SubmitContext { pending, node_facts, unfit_nodes, adopted_mib, awaits_admission: false, ..self }
     }
 }

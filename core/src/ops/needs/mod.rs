@@ -10,7 +10,7 @@ mod preview;
 
 pub use self::{
     host::HostNeed,
-    inquiry::{Findings, Inquiry},
+    inquiry::{AdmissionFacts, Inquiry},
     os_use::{OsNodes, OsUse},
     preview::Preview,
 };

@@ -11,7 +11,7 @@ use crate::{
     names::NetworkName,
     networks::{MacPrefix, Network, Subnet, Subnet6},
     ops::{
-        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{allocation, hooks, plan_parts},
         examples,
     },
@@ -63,7 +63,7 @@ impl Operation for NetworkAdd {
         title: "addition of network",
         action: "add network",
         object: ObjectKind::Network,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-network add",
         hooks1: None,
         hooks2: Some(HookRow::both("network-add", "OP_NETWORK_ADD", hooks::MASTER)),

@@ -7,7 +7,7 @@ use crate::{
     model::Cluster,
     names::NetworkName,
     ops::{
-        CheckInput, FollowUp, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, FollowUp, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
         desired::{ExpectedChanges, NetworkDescription},
         examples,
     },
@@ -42,7 +42,7 @@ impl Operation for NetworkApply {
         title: "application of the description of network",
         action: "apply the description of network",
         object: ObjectKind::Network,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "",
         hooks1: None,
         hooks2: None,

@@ -11,7 +11,7 @@ use crate::{
     names::{GroupName, NetworkName, NodeName},
     networks::{Connection, Network},
     ops::{
-        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{allocation, hooks, lookup},
         examples,
     },
@@ -38,7 +38,7 @@ impl Operation for NetworkDisconnect {
         title: "disconnection of network",
         action: "disconnect network",
         object: ObjectKind::Network,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-network disconnect",
         hooks1: None,
         hooks2: Some(HookRow::both("network-disconnect", "OP_NETWORK_DISCONNECT", hooks::GROUP)),

@@ -16,7 +16,7 @@ use crate::{
     names::NetworkName,
     networks::{MacPrefix, Network, Subnet6},
     ops::{
-        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{allocation, hooks},
         examples,
     },
@@ -109,7 +109,7 @@ impl Operation for NetworkModify {
         title: "change of network",
         action: "modify network",
         object: ObjectKind::Network,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-network modify",
         hooks1: None,
         hooks2: Some(HookRow::both("network-modify", "OP_NETWORK_SET_PARAMS", hooks::MASTER)),

@@ -10,7 +10,7 @@ use crate::{
     names::NetworkName,
     networks::Network,
     ops::{
-        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{allocation, hooks},
         examples,
     },
@@ -27,7 +27,7 @@ impl Operation for NetworkRemove {
         title: "removal of network",
         action: "remove network",
         object: ObjectKind::Network,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-network remove",
         hooks1: None,
         hooks2: Some(HookRow::both("network-remove", "OP_NETWORK_REMOVE", hooks::MASTER)),

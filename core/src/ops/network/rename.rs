@@ -10,7 +10,7 @@ use crate::{
     names::NetworkName,
     networks::Network,
     ops::{
-        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{allocation, hooks},
         examples,
     },
@@ -28,7 +28,7 @@ impl Operation for NetworkRename {
         title: "renaming of network",
         action: "rename network",
         object: ObjectKind::Network,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-network rename",
         hooks1: None,
         hooks2: Some(HookRow::both("network-rename", "OP_NETWORK_RENAME", hooks::MASTER)),

@@ -12,8 +12,8 @@ use crate::{
     model::{Cluster, Node},
     names::{GroupName, NodeName},
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Properties, Refusal, Row,
-        Submitter,
+        CheckInput, HookNodes, HookRow, Hooks, ObjectKind, Operation, Plan, Properties, Refusal,
+        RequiredRole, Row,
         common::{addresses, lookup, plan_parts},
         examples, snapshot,
     },
@@ -89,7 +89,7 @@ impl Operation for NodeAdd {
         title: "addition of",
         action: "add node",
         object: ObjectKind::Node,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-node add",
         hooks1: Some(HookRow::new(
             "node-add",

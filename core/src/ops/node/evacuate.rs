@@ -9,7 +9,7 @@ use crate::{
     model::Cluster,
     names::NodeName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Refusal, Row, Submitter,
+        CheckInput, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Refusal, RequiredRole, Row,
         common::lookup, examples,
     },
 };
@@ -70,7 +70,7 @@ impl Operation for NodeEvacuate {
         title: "evacuation of",
         action: "evacuate node",
         object: ObjectKind::Node,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-node evacuate",
         // The jobs that it asks for have theirs.
         hooks1: None,

@@ -8,7 +8,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         CheckInput, FollowUp, InstanceFailover, KnownName, ObjectKind, Operation, PlacementOptions, Plan,
-        Refusal, Row, SubmitContext, Submitter, common::lookup, examples,
+        Refusal, RequiredRole, Row, SubmitContext, common::lookup, examples,
     },
 };
 
@@ -47,7 +47,7 @@ impl Operation for NodeFailover {
         title: "failover of the instances of",
         action: "fail over the instances of",
         object: ObjectKind::Node,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-node failover",
         hooks1: None,
         hooks2: None,

@@ -10,8 +10,8 @@ use crate::{
     model::{Cluster, NodeMode},
     names::NodeName,
     ops::{
-        CheckInput, KnownName, MasterFailover, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext,
-        Submitter, common::lookup, examples,
+        CheckInput, KnownName, MasterFailover, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
+        SubmitContext, common::lookup, examples,
     },
 };
 
@@ -69,7 +69,7 @@ impl Operation for NodeMaintenance {
         title: "maintenance of",
         action: "change the maintenance mode of",
         object: ObjectKind::Node,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-node maintenance",
         hooks1: None,
         hooks2: None,

@@ -10,7 +10,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookObject, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan,
-        Refusal, Row, Submitter,
+        Refusal, RequiredRole, Row,
         common::{hooks, lookup},
         examples,
     },
@@ -38,7 +38,7 @@ impl Operation for NodeMigrate {
         title: "migration of the instances of",
         action: "migrate the instances of",
         object: ObjectKind::Node,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-node migrate",
         hooks1: None,
         hooks2: Some(HookRow::both("node-migrate", "OP_NODE_MIGRATE", hooks::MASTER)),

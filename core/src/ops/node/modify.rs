@@ -12,7 +12,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Properties, Refusal,
-        Row, Submitter,
+        RequiredRole, Row,
         common::{
             addresses, hooks, lookup,
             plan_parts::{candidate_add, candidate_remove},
@@ -89,7 +89,7 @@ impl Operation for NodeModify {
         title: "change of",
         action: "modify node",
         object: ObjectKind::Node,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-node modify",
         hooks1: None,
         hooks2: Some(HookRow::both(

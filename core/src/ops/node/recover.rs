@@ -12,7 +12,7 @@ use crate::{
     names::NodeName,
     ops::{
         CheckInput, Condition, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal,
-        Row, SubmitContext, Submitter,
+        RequiredRole, Row, SubmitContext,
         common::{hooks, plan_parts},
         examples,
     },
@@ -31,7 +31,7 @@ impl Operation for NodeRecover {
         title: "recovery of",
         action: "recover node",
         object: ObjectKind::Node,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-node recover",
         hooks1: Some(HookRow::both("node-recover", "OP_NODE_RECOVER", "the master")),
         hooks2: Some(HookRow::both("node-recover", "OP_NODE_RECOVER", "the master")),

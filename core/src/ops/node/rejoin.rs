@@ -9,7 +9,7 @@ use crate::{
     model::{Cluster, NodeMode},
     names::NodeName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
         common::lookup, examples,
     },
 };
@@ -27,7 +27,7 @@ impl Operation for NodeRejoin {
         title: "return of",
         action: "take back node",
         object: ObjectKind::Node,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "",
         hooks1: None,
         hooks2: None,

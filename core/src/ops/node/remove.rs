@@ -13,8 +13,8 @@ use crate::{
     model::{CleanupId, Cluster, Instance, Node},
     names::NodeName,
     ops::{
-        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row,
-        Submitter,
+        CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole,
+        Row,
         backup::remove,
         common::{hooks, lookup, plan_parts},
         examples, snapshot,
@@ -76,7 +76,7 @@ impl Operation for NodeRemove {
         title: "removal of",
         action: "remove node",
         object: ObjectKind::Node,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-node remove",
         hooks1: Some(HookRow::both("node-remove", "OP_NODE_REMOVE", hooks::ALL_BUT_REMOVED)),
         hooks2: Some(HookRow::new(

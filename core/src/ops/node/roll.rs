@@ -16,7 +16,7 @@ use crate::{
     model::{Cluster, Node, NodeMode, Roll, RollStage},
     names::NodeName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
         common::{lookup, plan_parts},
         examples,
     },
@@ -80,7 +80,7 @@ impl Operation for NodeRoll {
         title: "roll of",
         action: "roll node",
         object: ObjectKind::Node,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "",
         hooks1: None,
         hooks2: None,

@@ -10,7 +10,7 @@ use crate::{
     model::Cluster,
     names::{NodeName, OsName},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
         common::{lookup, plan_parts},
         examples,
     },
@@ -57,7 +57,7 @@ impl Operation for OsAdd {
         title: "addition of image",
         action: "add image",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-os add",
         hooks1: None,
         hooks2: None,

@@ -117,7 +117,7 @@ pub(in crate::ops) fn plan(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ops::{Op, Submitter, examples};
+    use crate::ops::{Op, RequiredRole, examples};
 
     #[test]
     fn an_upload_needs_an_admin_and_a_disk_of_its_own() {
@@ -131,6 +131,6 @@ mod tests {
         check(|op| op.uploads[1].disk = 0, "given twice");
         check(|op| op.uploads[1].content.virtual_bytes += 1, "it needs 17M, and the disk has 16M");
         check(|op| op.no_install = true, "that excludes");
-        assert_eq!(Op::from(good).submitter(), Submitter::Admin);
+        assert_eq!(Op::from(good).required_role(), RequiredRole::Admin);
     }
 }

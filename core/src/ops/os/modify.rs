@@ -10,8 +10,8 @@ use crate::{
     model::{Cluster, Defaults, Instance, InstanceParams, OS_DEFAULTS_MAX, OsDefaults},
     names::OsName,
     ops::{
-        CheckInput, ObjectKind, Operation, OsNodes, OsUse, Plan, Refusal, Row, Submitter, cluster::defaults,
-        common::lookup, examples,
+        CheckInput, ObjectKind, Operation, OsNodes, OsUse, Plan, Refusal, RequiredRole, Row,
+        cluster::defaults, common::lookup, examples,
     },
     params::{HvParams, OsParams, ParamChange, PrivateOsParams, RESET, SecretOsParams},
 };
@@ -77,7 +77,7 @@ impl Operation for OsModify {
         title: "change of the OS defaults of",
         action: "modify OS",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-os modify",
         hooks1: None,
         hooks2: None,

@@ -9,7 +9,7 @@ use crate::{
     model::Cluster,
     names::OsName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, Submitter, common::lookup,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, common::lookup,
         examples,
     },
     os_image::OsImage,
@@ -27,7 +27,7 @@ impl Operation for OsRemove {
         title: "removal of image",
         action: "remove image",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-os remove",
         hooks1: None,
         hooks2: None,

@@ -14,8 +14,8 @@ use crate::{
     names::RemoteName,
     offsite::{OffsiteChange, Remote, RemoteState},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, common::plan_parts, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, common::plan_parts, examples,
     },
 };
 
@@ -36,7 +36,7 @@ impl Operation for RemoteAdd {
         title: "addition of remote",
         action: "add remote",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-backup remote add",
         hooks1: None,
         hooks2: None,

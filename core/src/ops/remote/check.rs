@@ -11,7 +11,8 @@ use crate::{
     names::RemoteName,
     offsite::{OffsiteChange, Remote},
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -30,7 +31,7 @@ impl Operation for RemoteCheck {
         title: "check of remote",
         action: "check remote",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Operator,
+        required_role: RequiredRole::Operator,
         command: "gnt-backup remote check",
         hooks1: None,
         hooks2: None,

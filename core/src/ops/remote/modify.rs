@@ -11,8 +11,8 @@ use crate::{
     names::RemoteName,
     offsite::{OffsiteChange, Remote, TakeOver},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, common::plan_parts, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, common::plan_parts, examples,
     },
 };
 
@@ -52,7 +52,7 @@ impl Operation for RemoteModify {
         title: "change of remote",
         action: "modify remote",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-backup remote modify, gnt-backup remote take-over",
         hooks1: None,
         hooks2: None,

@@ -12,7 +12,8 @@ use crate::{
     names::RemoteName,
     offsite::{OffsiteChange, Remote},
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -29,7 +30,7 @@ impl Operation for RemotePrune {
         title: "pruning of remote",
         action: "prune remote",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-backup remote prune",
         hooks1: None,
         hooks2: None,

@@ -8,7 +8,7 @@ use crate::{
     model::Cluster,
     names::RemoteName,
     offsite::{OffsiteChange, Remote},
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ impl Operation for RemoteRemove {
         title: "removal of remote",
         action: "remove remote",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-backup remote remove",
         hooks1: None,
         hooks2: None,

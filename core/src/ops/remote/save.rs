@@ -11,7 +11,7 @@ use crate::{
     names::RemoteName,
     offsite::{Label, OffsiteChange, Remote},
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
         common::plan_parts, examples,
     },
 };
@@ -27,7 +27,7 @@ impl Operation for RemoteSave {
         title: "upload of the configuration to remote",
         action: "upload the configuration to remote",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-backup remote save-config",
         hooks1: None,
         hooks2: None,

@@ -6,7 +6,7 @@ use crate::{
     access::{Caller, CallerKind, Denial, Need, Principal, Project, ProjectRef},
     certificates::ClientRole::{self, Admin, Operator},
     model::Cluster,
-    ops::{InstanceAdd, InstanceApply, Op, Submitter, UserModify, backup, common::lookup},
+    ops::{InstanceAdd, InstanceApply, Op, RequiredRole, UserModify, backup, common::lookup},
 };
 
 /// The result of a successful authorization.
@@ -25,12 +25,12 @@ impl Op {
             caller: Caller { role, ..who.caller.clone() },
             confined_to,
         };
-        let submitter = self.submitter();
-        let needed = match submitter {
-            Submitter::Team(_) | Submitter::Operator => Operator,
-            Submitter::Owner | Submitter::Admin | Submitter::Local => Admin,
+        let required = self.required_role();
+        let needed = match required {
+            RequiredRole::Team(_) | RequiredRole::Operator => Operator,
+            RequiredRole::Owner | RequiredRole::Admin | RequiredRole::Local => Admin,
         };
-        if submitter == Submitter::Local
+        if required == RequiredRole::Local
             && !(who.caller.kind == CallerKind::Local && who.rights.allow(None, Admin))
         {
             let title = self.title();
@@ -38,16 +38,16 @@ impl Op {
                 "{title} must be requested on the host itself, by root or the daemon's user"
             )));
         }
-        match (who.require(Need::Cluster(needed), &self.title()), submitter, cluster) {
+        match (who.require(Need::Cluster(needed), &self.title()), required, cluster) {
             (Ok(role), ..) => {
                 cluster.into_iter().for_each(|cluster| self.write_out_names(cluster));
                 Ok(authorized(Some(role), None))
             }
-            (Err(denial), Submitter::Team(_), Some(cluster)) if !who.rights.projects.is_empty() => {
+            (Err(denial), RequiredRole::Team(_), Some(cluster)) if !who.rights.projects.is_empty() => {
                 let project = self.authorize_team(cluster, who)?.ok_or(denial)?;
                 Ok(authorized(Some(Operator), Some(project)))
             }
-            (Err(_), Submitter::Owner, Some(cluster)) if self.is_self_service(who) => {
+            (Err(_), RequiredRole::Owner, Some(cluster)) if self.is_self_service(who) => {
                 if let Op::TokenAdd(token) = self {
                     token.role = token.role.into_iter().chain(who.ceiling).min();
                     let project =

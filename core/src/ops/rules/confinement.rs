@@ -8,7 +8,7 @@ use crate::{
     devices::{DeviceSettings, DiskSettings, MacRequest, NicSettings},
     model::Cluster,
     names::OsName,
-    ops::{CheckInput, Op, PlacementOptions, Refusal, Submitter, common::volumes},
+    ops::{CheckInput, Op, PlacementOptions, Refusal, RequiredRole, common::volumes},
     params::{ParamChange, ParamSet},
     storage::PoolName,
 };
@@ -20,7 +20,7 @@ fn forbidden(what: &str) -> Denial {
 impl Op {
     /// Refuses a step of a description that the caller could not have submitted itself.
     pub(crate) fn check_as_child(&self, given: CheckInput<'_>) -> Result<(), Denial> {
-        if self.submitter() == Submitter::Admin {
+        if self.required_role() == RequiredRole::Admin {
             return Err(Denial::Forbidden(format!("this {} requires the role admin", self.title())));
         }
         let Some(own) = given.context.project.as_ref().filter(|_| given.context.is_confined) else {
@@ -41,7 +41,7 @@ impl Op {
 
     /// Checks the request as it arrived, before the master adds fields of its own.
     pub(crate) fn check_confined_fields(&self) -> Result<(), Denial> {
-        let Submitter::Team(allowed) = self.submitter() else { return Err(forbidden(&self.title())) };
+        let RequiredRole::Team(allowed) = self.required_role() else { return Err(forbidden(&self.title())) };
         let fields = serde_json::to_value(self).expect("a job stores its operation as JSON");
         for (field, value) in fields.as_object().expect("an operation is a struct") {
             let is_set = !matches!(value, Value::Null | Value::Bool(false));

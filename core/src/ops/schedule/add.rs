@@ -8,8 +8,8 @@ use crate::{
     model::{Cluster, backup::BackupSchedule},
     names::ScheduleName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, examples,
     },
 };
 
@@ -28,7 +28,7 @@ impl Operation for ScheduleAdd {
         title: "addition of backup schedule",
         action: "add backup schedule",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-backup schedule add",
         hooks1: None,
         hooks2: None,

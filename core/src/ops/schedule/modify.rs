@@ -11,8 +11,8 @@ use crate::{
     },
     names::ScheduleName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext,
-        Submitter, common::lookup, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, common::lookup, examples,
     },
 };
 
@@ -28,7 +28,7 @@ impl Operation for ScheduleModify {
         title: "change of backup schedule",
         action: "modify backup schedule",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-backup schedule modify",
         hooks1: None,
         hooks2: None,

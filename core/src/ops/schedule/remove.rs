@@ -8,7 +8,7 @@ use crate::{
     model::Cluster,
     names::ScheduleName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, common::lookup,
+        CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, common::lookup,
         examples,
     },
 };
@@ -24,7 +24,7 @@ impl Operation for ScheduleRemove {
         title: "removal of backup schedule",
         action: "remove backup schedule",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-backup schedule remove",
         hooks1: None,
         hooks2: None,

@@ -11,8 +11,8 @@ use crate::{
     model::{Cluster, Snapshot},
     names::{InstanceName, SnapshotName},
     ops::{
-        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext,
-        Submitter,
+        CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
+        SubmitContext,
         common::{hooks, lookup},
         examples,
     },
@@ -31,7 +31,7 @@ impl Operation for SnapshotRemove {
         title: "removal of a snapshot of",
         action: "remove a snapshot of",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "name"]),
+        required_role: RequiredRole::Team(&["instance", "name"]),
         command: "gnt-instance snapshot remove",
         hooks1: Some(HookRow::both(
             "instance-snapshot-remove",

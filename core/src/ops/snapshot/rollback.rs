@@ -18,7 +18,7 @@ use crate::{
     names::{InstanceName, SnapshotName},
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, PlacementOptions, Plan, Properties,
-        Refusal, Row, SubmitContext, Submitter,
+        Refusal, RequiredRole, Row, SubmitContext,
         common::{admin_settings, guest, hooks, lookup, mirroring, plan_parts, volumes},
         examples,
         instance::parts::disk_limits,
@@ -91,7 +91,7 @@ impl Operation for SnapshotRollback {
         title: "rollback of",
         action: "roll back",
         object: ObjectKind::Instance,
-        submitter: Submitter::Team(&["instance", "name"]),
+        required_role: RequiredRole::Team(&["instance", "name"]),
         command: "gnt-instance snapshot rollback",
         hooks1: Some(HookRow::both("instance-rollback", "OP_INSTANCE_ROLLBACK", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-rollback", "OP_INSTANCE_ROLLBACK", hooks::INSTANCE_NODES)),

@@ -11,7 +11,7 @@ use crate::{
     model::Cluster,
     names::GroupName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, Row, SubmitContext, Submitter,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
         common::lookup, examples,
     },
     storage::{Pool, PoolKind, PoolName, PoolParams, Pools},
@@ -36,7 +36,7 @@ impl Operation for StorageAdd {
         title: "addition of storage pool",
         action: "add storage pool",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-storage add",
         hooks1: None,
         hooks2: None,

@@ -11,7 +11,7 @@ use crate::{
     model::Cluster,
     names::GroupName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, common::lookup,
+        CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, common::lookup,
         examples,
     },
     storage::{Pool, PoolName, PoolParams, Pools},
@@ -74,7 +74,7 @@ impl Operation for StorageModify {
         title: "change of storage pool",
         action: "modify storage pool",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-storage modify",
         hooks1: None,
         hooks2: None,

@@ -8,7 +8,7 @@ use crate::{
     edit::Edit,
     locks::Locks,
     model::Cluster,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, Row, SubmitContext, Submitter, examples},
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
     storage::{PoolName, Pools},
 };
 
@@ -25,7 +25,7 @@ impl Operation for StorageRemove {
         title: "removal of storage pool",
         action: "remove storage pool",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Admin,
+        required_role: RequiredRole::Admin,
         command: "gnt-storage remove",
         hooks1: None,
         hooks2: None,

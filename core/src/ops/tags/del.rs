@@ -7,7 +7,7 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::nearest,
-    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter, examples},
+    ops::{CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, examples},
     tags::{Tag, TagObject, Tagged, Tags},
 };
 
@@ -24,7 +24,7 @@ impl Operation for TagsDel {
         title: "removal of tags of",
         action: "remove tags from",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Team(&["object", "tags"]),
+        required_role: RequiredRole::Team(&["object", "tags"]),
         command: "gnt-instance remove-tags",
         hooks1: None,
         hooks2: None,

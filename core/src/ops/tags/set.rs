@@ -7,7 +7,7 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, Row, Submitter,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{allocation, lookup},
         examples,
     },
@@ -82,7 +82,7 @@ impl Operation for TagsSet {
         title: "tagging of",
         action: "add tags to",
         object: ObjectKind::Cluster,
-        submitter: Submitter::Team(&["object", "tags"]),
+        required_role: RequiredRole::Team(&["object", "tags"]),
         command: "gnt-instance add-tags",
         hooks1: None,
         hooks2: None,

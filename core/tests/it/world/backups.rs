@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
-    calls::{BackupCall, BackupImage, Call, Image, NodeCall, Output, RemoteTask},
+    calls::{BackupCall, BackupImage, Call, CopyEndpoint, NodeCall, Output, RemoteTask},
     model::Cluster,
     names::{GenerationName, NodeName},
 };
@@ -73,7 +73,7 @@ impl World {
     pub(super) fn read_backup(&self, node: &NodeName, image: &BackupImage) -> Result<String, String> {
         match image {
             BackupImage::Changes { instance, disk, .. } if self.backups.captured.contains(instance) => {
-                self.read(node, &Image::Disk { disk: disk.clone() })
+                self.read(node, &CopyEndpoint::Disk { disk: disk.clone() })
             }
             BackupImage::Checksums { .. } => Ok("checksums".to_owned()),
             BackupImage::Layer { name, index, .. } => {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
-    backup_health::tasks::{Next, Task},
+    backup_health::tasks::{BackupTask, Next},
     model::Cluster,
     names::NodeName,
     offsite::{TaskKey, TaskKind},
@@ -54,7 +54,7 @@ pub(super) struct Observed<'a> {
 
 #[derive(Debug)]
 pub(crate) struct Decided {
-    pub(crate) task: Task,
+    pub(crate) task: BackupTask,
     pub(crate) status: BackupStatus,
     /// The error, or what it waits for.
     pub(crate) detail: String,
@@ -64,7 +64,7 @@ pub(crate) struct Decided {
 /// The tasks that share a limit: the backups of one schedule, the uploads to one remote, and the drills on one node.
 type Lane = (TaskKey, Option<NodeName>);
 
-fn lane(task: &Task) -> Lane {
+fn lane(task: &BackupTask) -> Lane {
     let node = task.next.as_ref().filter(|_| task.key.kind == TaskKind::Drill).map(|it| it.node.clone());
     (TaskKey { instance: None, ..task.key.clone() }, node)
 }
@@ -75,7 +75,7 @@ impl Observed<'_> {
     }
 
     /// Returns why a task cannot start, given the number of jobs in its lane.
-    fn obstacle(&self, cluster: &Cluster, task: &Task, running: u32) -> Option<String> {
+    fn obstacle(&self, cluster: &Cluster, task: &BackupTask, running: u32) -> Option<String> {
         if let Some(job) = self.jobs.get(&task.key) {
             return Some(format!(
                 "job {} {}",
@@ -95,7 +95,7 @@ impl Observed<'_> {
             .then(|| format!("other {}s{of_schedule} are running", task.key.kind.as_str()))
     }
 
-    fn decide(&self, cluster: &Cluster, task: Task, running: u32) -> Decided {
+    fn decide(&self, cluster: &Cluster, task: BackupTask, running: u32) -> Decided {
         let obstacle = self.obstacle(cluster, &task, running);
         let starts = task.next.is_some() && obstacle.is_none() && !self.pausing.contains(&task.key);
         let is_running = self.is_running(&task.key);
@@ -131,7 +131,7 @@ impl Observed<'_> {
 }
 
 /// Returns the tasks in the order in which they should start.
-pub(super) fn decide(cluster: &Cluster, mut tasks: Vec<Task>, observed: &Observed<'_>) -> Vec<Decided> {
+pub(super) fn decide(cluster: &Cluster, mut tasks: Vec<BackupTask>, observed: &Observed<'_>) -> Vec<Decided> {
     // Retries come last, so that they cannot starve the others. An instance's backlog of uploads waits for the others' newest.
     tasks.sort_by_key(|it| {
         let age = if it.key.kind == TaskKind::Backup { it.due_ms } else { it.last_ms };

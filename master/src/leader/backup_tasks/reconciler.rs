@@ -7,7 +7,7 @@ use std::{
 };
 
 use muster_core::{
-    backup_health::tasks::{self, Next, Task},
+    backup_health::tasks::{self, BackupTask, Next},
     engine::Job,
     model::{Cluster, backup::Requester},
     offsite::{TaskKey, TaskKind},
@@ -143,7 +143,7 @@ pub(crate) fn survey(term: &LeaderState, cluster: &Cluster, scope: Scope) -> Vec
 }
 
 /// Whether the records by which a backup is due are still true, by its node.
-async fn is_confirmed(term: &LeaderState, cluster: &Cluster, task: &Task, next: &Next) -> bool {
+async fn is_confirmed(term: &LeaderState, cluster: &Cluster, task: &BackupTask, next: &Next) -> bool {
     if task.key.kind != TaskKind::Backup {
         return true;
     }

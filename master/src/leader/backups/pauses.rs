@@ -12,9 +12,9 @@ use muster_core::{
 };
 use muster_host::lock;
 
-use crate::leader::reconcile::{Backoff, Schedule};
+use crate::leader::reconcile::{Backoff, RetryPolicy};
 
-fn retries(kind: TaskKind) -> Schedule {
+fn retries(kind: TaskKind) -> RetryPolicy {
     let (first_s, max_s) = match kind {
         // Every attempt may freeze the guest and read its disks.
         TaskKind::Backup => (300, 4 * 3600),
@@ -22,7 +22,7 @@ fn retries(kind: TaskKind) -> Schedule {
         TaskKind::Drill => (900, 24 * 3600),
         TaskKind::Check | TaskKind::Prune | TaskKind::Save | TaskKind::Upload => (15, 3600),
     };
-    Schedule { first: Duration::from_secs(first_s), max: Duration::from_secs(max_s) }
+    RetryPolicy { first: Duration::from_secs(first_s), max: Duration::from_secs(max_s) }
 }
 
 /// The pause after each task's last failure, with the number of the job that has failed.

@@ -8,12 +8,12 @@ use super::timer::Timer;
 
 /// The lengths of the pauses between attempts: `first`, doubled each time up to `max`.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Schedule {
+pub(crate) struct RetryPolicy {
     pub(crate) first: Duration,
     pub(crate) max: Duration,
 }
 
-impl Schedule {
+impl RetryPolicy {
     /// Returns the pause that follows so many attempts; the first attempt has none before it.
     fn pause(self, attempts: u32) -> Duration {
         let Some(doublings) = attempts.checked_sub(1) else { return Duration::ZERO };
@@ -30,12 +30,12 @@ pub(crate) struct Backoff {
 
 impl Backoff {
     /// Starts the pause that follows `attempts` attempts.
-    pub(crate) fn new(schedule: Schedule, attempts: u32, now: Instant) -> Self {
+    pub(crate) fn new(schedule: RetryPolicy, attempts: u32, now: Instant) -> Self {
         Backoff { attempts, pause: Timer::start(schedule.pause(attempts), now) }
     }
 
     /// Counts one more attempt, and starts the pause that follows it.
-    pub(crate) fn after(schedule: Schedule, before: Option<Backoff>, now: Instant) -> Self {
+    pub(crate) fn after(schedule: RetryPolicy, before: Option<Backoff>, now: Instant) -> Self {
         Backoff::new(schedule, before.map_or(0, Backoff::attempts).saturating_add(1), now)
     }
 
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn pauses_double_up_to_their_bound() {
-        let schedule = Schedule { first: Duration::from_secs(5), max: Duration::from_secs(300) };
+        let schedule = RetryPolicy { first: Duration::from_secs(5), max: Duration::from_secs(300) };
         let pauses = [0, 1, 2, 3, 6, 7, u32::MAX].map(|attempts| schedule.pause(attempts).as_secs());
         assert_eq!(pauses, [0, 5, 10, 20, 160, 300, 300]);
     }

@@ -17,7 +17,7 @@ mod submit;
 mod timer;
 
 pub(crate) use self::{
-    backoff::{Backoff, Schedule},
+    backoff::{Backoff, RetryPolicy},
     busy::{BusyInstances, occupies},
     outcome::outcome,
     states::{NodeStates, ask_again, fresh_states},

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use muster_core::{
-    calls::{CallAnswer, Image},
+    calls::{CallAnswer, CopyEndpoint},
     names::NodeName,
 };
 use muster_proto::v1;
@@ -38,8 +38,8 @@ fn pair() -> Pair {
 
 impl Pair {
     async fn copy(&self, on_progress: Option<&OnProgress>) -> CallAnswer {
-        let image = Image::Disk { disk: Uuid::nil().into() };
-        let export = Image::Export { export: Uuid::nil(), name: "sda.raw".to_owned() };
+        let image = CopyEndpoint::Disk { disk: Uuid::nil().into() };
+        let export = CopyEndpoint::Export { export: Uuid::nil(), name: "sda.raw".to_owned() };
         let from = (&image, Some(DISK_MIB));
         within(relay_image(17, &self.clients.0, from, &self.clients.1, &export, on_progress)).await
     }
@@ -144,7 +144,7 @@ async fn a_writer_that_refuses_ends_the_copy() {
     assert_eq!(answer, CallAnswer::Failed("node1: there is no export".to_owned()));
 
     let missing: NodeName = name("node7");
-    let image = Image::Disk { disk: Uuid::nil().into() };
+    let image = CopyEndpoint::Disk { disk: Uuid::nil().into() };
     let registry = registry(&pair._folder.path().join("from.sock"), patient());
     let answer = within(registry.copy_image(17, &name("node1"), &image, &missing, &image, None)).await;
     assert!(matches!(&answer, CallAnswer::NotReached(why) if why.contains("node7")), "{answer:?}");

@@ -12,7 +12,7 @@ use muster_core::{
     engine::JobBrief,
     model::Cluster,
     names::NodeName,
-    ops::Submitter,
+    ops::RequiredRole,
 };
 use muster_host::lock;
 use muster_proto::transport::refusal_status;
@@ -29,7 +29,7 @@ use crate::{
 /// An open stream notices a revocation within this time.
 const RECHECK_PERIOD: Duration = Duration::from_millis(500);
 
-pub(crate) struct Call {
+pub(crate) struct ClientRequest {
     pub(super) term: Arc<LeaderState>,
     pub(super) origin: Origin,
     pub(crate) who: Principal,
@@ -45,7 +45,7 @@ pub(crate) fn denied(denial: Denial) -> Status {
     }
 }
 
-impl Call {
+impl ClientRequest {
     pub(crate) fn of<T>(request: &Request<T>) -> Result<Arc<Self>, Status> {
         request
             .extensions()
@@ -117,7 +117,7 @@ impl Call {
     pub(crate) fn sees_job(&self, job: &JobBrief) -> bool {
         let is_own = || job.caller.as_ref().is_some_and(|it| it.subject() == self.who.caller.subject());
         self.who.rights.allow(job.project.as_ref().map(|it| it.uuid), ClientRole::Reader)
-            || (job.row.submitter == Submitter::Owner && is_own())
+            || (job.row.required_role == RequiredRole::Owner && is_own())
     }
 
     /// Removes other projects' instances from messages about `target`.

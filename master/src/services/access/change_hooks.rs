@@ -6,7 +6,7 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 use uuid::Uuid;
 
-use super::{Call, console_hooks::denial_text};
+use super::{ClientRequest, console_hooks::denial_text};
 use crate::nodes::RunHooks;
 
 /// Requests whose scripts run at once.
@@ -17,7 +17,7 @@ static RUNS: Semaphore = Semaphore::const_new(RUNS_MAX);
 ///
 /// # Errors
 /// When a script denies, or there are scripts that cannot be run.
-pub(crate) async fn ask(call: &Call, change: &DirectChange) -> Result<(), Status> {
+pub(crate) async fn ask(call: &ClientRequest, change: &DirectChange) -> Result<(), Status> {
     let handle = call.term.handle.clone();
     let cluster = handle.cluster()?;
     let action = change.effects.last().map_or("make the change", |effect| &effect.text);

@@ -21,7 +21,7 @@ use tonic::{
 use tower::{ServiceExt, service_fn};
 
 use super::{
-    Call,
+    ClientRequest,
     audit::{Pending, Recorded},
     authenticate::{address, authenticate},
     denied,
@@ -84,14 +84,14 @@ fn admit(
     term: Arc<LeaderState>,
     entry: Arc<Mutex<Entry>>,
     request: &http::Request<AxumBody>,
-) -> Result<Arc<Call>, Status> {
+) -> Result<Arc<ClientRequest>, Status> {
     let origin = Origin::of(request, term.handle.nodes.local().name())?;
     let who = authenticate(&term, &origin)
         .inspect_err(|_| lock(&entry).address = address(term.handle.view.cluster().as_deref(), &origin))?;
     lock(&entry).caller = Some(who.caller.clone());
     check_method(&who, request.uri().path())?;
     accept_token(request);
-    Ok(Arc::new(Call { term, origin, who, entry }))
+    Ok(Arc::new(ClientRequest { term, origin, who, entry }))
 }
 
 fn check_method(who: &Principal, path: &str) -> Result<(), Status> {

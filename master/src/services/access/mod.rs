@@ -17,6 +17,6 @@ mod guard;
 pub(crate) mod oidc;
 
 pub(crate) use self::{
-    call::{Call, denied},
+    call::{ClientRequest, denied},
     guard::guarded,
 };

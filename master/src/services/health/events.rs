@@ -16,7 +16,7 @@ use crate::{
         cluster_handle::ClusterHandle,
         events::event_log::{read, visible_event},
     },
-    services::{access::Call, permits::in_turn},
+    services::{access::ClientRequest, permits::in_turn},
     store::{
         audit::{Counts, Ring},
         event_log::{Cursor, EventLog},
@@ -39,7 +39,7 @@ pub(super) type Batches = Pin<Box<dyn Stream<Item = Result<v1::EventBatch, Statu
 struct Reader {
     handle: ClusterHandle,
     store: PathBuf,
-    call: Arc<Call>,
+    call: Arc<ClientRequest>,
     rings: Vec<Ring>,
     length: Receiver<Counts>,
     cursor: Cursor,
@@ -68,7 +68,7 @@ fn rings(kinds: &[String]) -> Result<Vec<Ring>, Status> {
 pub(super) async fn watch(
     handle: ClusterHandle,
     store: PathBuf,
-    call: Arc<Call>,
+    call: Arc<ClientRequest>,
     request: v1::WatchEventsRequest,
 ) -> Result<Batches, Status> {
     let (rings, length, stopped) =

@@ -16,7 +16,7 @@ use tonic::Status;
 
 use crate::{
     leader::{events::problems::Silences, state::LeaderState},
-    services::access::{Call, change_hooks},
+    services::access::{ClientRequest, change_hooks},
 };
 
 const SILENCES_MAX: usize = 1_000;
@@ -78,7 +78,7 @@ fn parse(term: &LeaderState, cluster: &Cluster, request: v1::AddSilenceRequest) 
 
 pub(super) async fn add(
     term: &LeaderState,
-    call: &Call,
+    call: &ClientRequest,
     request: v1::AddSilenceRequest,
 ) -> Result<v1::Silence, Status> {
     let cluster = term.handle.cluster()?;
@@ -101,7 +101,7 @@ pub(super) async fn add(
     term.problems.silences.update(&term.handle, change).await
 }
 
-pub(super) async fn remove(term: &LeaderState, call: &Call, id: u64) -> Result<v1::Silence, Status> {
+pub(super) async fn remove(term: &LeaderState, call: &ClientRequest, id: u64) -> Result<v1::Silence, Status> {
     let cluster = term.handle.cluster()?;
     let find = |all: &[Silence]| {
         let index = all.iter().position(|it| it.id == id && it.until_ms > wall_clock_ms());
@@ -138,7 +138,7 @@ fn described(op_id: &'static str, verb: &str, silence: v1::Silence) -> DirectCha
     }
 }
 
-fn audited(call: &Call, it: v1::Silence) -> v1::Silence {
+fn audited(call: &ClientRequest, it: v1::Silence) -> v1::Silence {
     call.audit(|entry| {
         entry.target.clone_from(&it.object);
         entry.detail =

@@ -26,7 +26,7 @@ use crate::{
         reconcile::millis,
         state::LeaderState,
     },
-    services::{access::Call, permits::in_turn},
+    services::{access::ClientRequest, permits::in_turn},
 };
 
 /// Up to this many nodes and instances, each request runs the checks itself.
@@ -44,7 +44,7 @@ fn is_large(cluster: &Cluster) -> bool {
 pub(super) async fn get(
     term: Arc<LeaderState>,
     cache: Arc<AdviceCache>,
-    call: Arc<Call>,
+    call: Arc<ClientRequest>,
 ) -> Result<v1::ClusterStatus, Status> {
     let build = move || {
         let cluster = term.handle.cluster()?;

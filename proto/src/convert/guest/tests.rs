@@ -1,7 +1,7 @@
 //! Guests to the wire and back, in both protocols.
 
 use muster_core::{
-    calls::{Image, MigrationCall, NodeCall, Output},
+    calls::{CopyEndpoint, MigrationCall, NodeCall, Output},
     cloud_init::CloudInit,
     names::OsName,
     ops::examples,
@@ -169,7 +169,8 @@ fn what_protocol_2_cannot_express_is_named() {
         }))
         .is_some()
     );
-    let image = |name: &str| unsupported_image(&Image::Export { export: instance, name: name.to_owned() });
+    let image =
+        |name: &str| unsupported_image(&CopyEndpoint::Export { export: instance, name: name.to_owned() });
     assert_eq!((image("sdb.raw").is_some(), image("sdc.raw").is_some()), (false, true));
 }
 

@@ -1,6 +1,6 @@
 //! The dispatch of node calls, and the images that the master copies between nodes.
 
-use muster_core::calls::{CallAnswer, Image, NodeCall, Output};
+use muster_core::calls::{CallAnswer, CopyEndpoint, NodeCall, Output};
 
 use super::Holdings;
 use crate::storage::Content;
@@ -70,23 +70,23 @@ impl Holdings {
     }
 
     /// Reads an image; `None` if it has no changes against its baseline.
-    pub(crate) fn read(&self, image: &Image) -> Result<Option<Content>, String> {
+    pub(crate) fn read(&self, image: &CopyEndpoint) -> Result<Option<Content>, String> {
         match image {
-            Image::Disk { disk } => self.content(disk.name).map(Some),
-            Image::Backup(image) => self.read_backup(image),
-            Image::Export { export, name } => {
+            CopyEndpoint::Disk { disk } => self.content(disk.name).map(Some),
+            CopyEndpoint::Backup(image) => self.read_backup(image),
+            CopyEndpoint::Export { export, name } => {
                 let found = self.exports.get(export).and_then(|directory| directory.images.get(name));
                 found.copied().map(Some).ok_or_else(|| format!("there is no {image:?}"))
             }
         }
     }
 
-    pub(crate) fn write(&mut self, image: &Image, content: Option<Content>) -> Result<(), String> {
+    pub(crate) fn write(&mut self, image: &CopyEndpoint, content: Option<Content>) -> Result<(), String> {
         let Some(content) = content else { return Ok(()) };
         match image {
-            Image::Disk { disk } => self.fill(disk.name, content),
-            Image::Backup(image) => self.write_backup(image, content),
-            Image::Export { export, name } => {
+            CopyEndpoint::Disk { disk } => self.fill(disk.name, content),
+            CopyEndpoint::Backup(image) => self.write_backup(image, content),
+            CopyEndpoint::Export { export, name } => {
                 let directory =
                     self.exports.get_mut(export).ok_or_else(|| format!("there is no {image:?}"))?;
                 directory.images.insert(name.clone(), content);

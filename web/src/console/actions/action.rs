@@ -1,7 +1,7 @@
 //! The description of an action, and its buttons.
 
 use maud::{Markup, html};
-use muster_core::ops::{Row, Submitter};
+use muster_core::ops::{RequiredRole, Row};
 use muster_proto::{transport::Role, v1::operation::Operation};
 
 use super::{
@@ -43,15 +43,15 @@ pub(crate) struct Action {
 
 impl Action {
     pub(crate) fn is_permitted(&self, visit: &PageRequest) -> bool {
-        match self.row.submitter {
-            Submitter::Team(_) => visit.may_change(),
+        match self.row.required_role {
+            RequiredRole::Team(_) => visit.may_change(),
             // Groups and the status are not the user's own to change.
-            Submitter::Owner => {
+            RequiredRole::Owner => {
                 visit.role.is_admin() || visit.data.rights.is_stored && self.name != EDIT_USER.name
             }
-            Submitter::Operator => visit.roles().cluster >= Role::Operator,
-            Submitter::Admin => visit.role.is_admin(),
-            Submitter::Local => false,
+            RequiredRole::Operator => visit.roles().cluster >= Role::Operator,
+            RequiredRole::Admin => visit.role.is_admin(),
+            RequiredRole::Local => false,
         }
     }
 

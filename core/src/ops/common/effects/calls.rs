@@ -5,7 +5,7 @@ use uuid::Uuid;
 use super::{EffectKind, JobEffect};
 use crate::{
     calls::{
-        BackupCall, BackupImage, Call, GanetiCall, HostCall, Image, MasterCall, MirrorCall, NodeCall,
+        BackupCall, BackupImage, Call, CopyEndpoint, GanetiCall, HostCall, MasterCall, MirrorCall, NodeCall,
         OffsiteCall, RemoteTask, Sync, VolumeCall,
     },
     names::{GenerationName, InstanceName, NodeName},
@@ -206,17 +206,19 @@ fn of_ganeti<'a>(call: &'a Call, node: &'a NodeName, inner: &'a GanetiCall) -> V
 }
 
 /// Returns the data that an image is; `None` for checksums.
-fn end(image: &Image) -> Option<End<'_>> {
+fn end(image: &CopyEndpoint) -> Option<End<'_>> {
     match image {
-        Image::Disk { disk } | Image::Backup(BackupImage::Changes { disk, .. }) => {
+        CopyEndpoint::Disk { disk } | CopyEndpoint::Backup(BackupImage::Changes { disk, .. }) => {
             Some(End::Volume(disk.name))
         }
-        Image::Export { export, .. } => Some(End::Export(*export)),
-        Image::Backup(BackupImage::Layer { directory, name, .. }) => Some(End::Generation(*directory, name)),
-        Image::Backup(
+        CopyEndpoint::Export { export, .. } => Some(End::Export(*export)),
+        CopyEndpoint::Backup(BackupImage::Layer { directory, name, .. }) => {
+            Some(End::Generation(*directory, name))
+        }
+        CopyEndpoint::Backup(
             BackupImage::External { .. } | BackupImage::Remote { .. } | BackupImage::Dump { .. },
         ) => Some(End::Outside),
-        Image::Backup(BackupImage::Checksums { .. } | BackupImage::Baseline { .. }) => None,
+        CopyEndpoint::Backup(BackupImage::Checksums { .. } | BackupImage::Baseline { .. }) => None,
     }
 }
 

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::ganeti_export::GanetiExport;
 use crate::{
-    calls::{BackupImage, Call, Dumps, Image, NodeCall},
+    calls::{BackupImage, Call, CopyEndpoint, Dumps, NodeCall},
     catalogue::{Catalogue, Purpose, Request},
     devices::{BUS_SLOT_FIRST, DiskSettings, MacRequest, NicSettings, Slot},
     locks::{LockName, Locks},
@@ -251,22 +251,28 @@ impl ImportSource {
     }
 
     /// Returns the image of a disk of one of Muster's own exports.
-    fn image(&self, cluster: &Cluster, export: &Export, index: usize) -> Image {
+    fn image(&self, cluster: &Cluster, export: &Export, index: usize) -> CopyEndpoint {
         let size_mib = export.disks[index].size_mib;
         if let Some((name, (snapshot, segments))) = self.remote.as_ref().zip(self.stored.clone()) {
             let (remote, segments) = (cluster.offsite.remotes[name].access(), segments[index].clone());
-            return Image::Backup(BackupImage::Remote { remote, snapshot, index, size_mib, segments });
+            return CopyEndpoint::Backup(BackupImage::Remote { remote, snapshot, index, size_mib, segments });
         }
         match (self.path(), export.generation_name()) {
             (Some(path), name) => {
                 let roots = cluster.allowed.directories.iter().cloned().collect();
-                Image::Backup(BackupImage::External { path, roots, name, index, size_mib })
+                CopyEndpoint::Backup(BackupImage::External { path, roots, name, index, size_mib })
             }
             (None, Some(name)) => {
                 let directory = export.directory();
-                Image::Backup(BackupImage::Layer { directory, name, index, size_mib, parent_mib: None })
+                CopyEndpoint::Backup(BackupImage::Layer {
+                    directory,
+                    name,
+                    index,
+                    size_mib,
+                    parent_mib: None,
+                })
             }
-            (None, None) => Image::Export { export: export.uuid, name: Export::image(index) },
+            (None, None) => CopyEndpoint::Export { export: export.uuid, name: Export::image(index) },
         }
     }
 
@@ -360,7 +366,7 @@ impl InstanceAdd {
 /// Copies each dump to all volumes of its disk.
 fn plan_raw_dumps(mut plan: Plan, dumps: &Dumps, export: &Export, instance: &Instance) -> Plan {
     for (index, (file, disk)) in dumps.files.iter().zip(&instance.disks).enumerate() {
-        let from = Image::Backup(BackupImage::Dump {
+        let from = CopyEndpoint::Backup(BackupImage::Dump {
             path: dumps.path.clone(),
             roots: dumps.roots.clone(),
             file: file.clone(),

@@ -2,7 +2,7 @@
 
 use super::{after, calls, committed, layout, modify, plan, prepared, refused};
 use crate::{
-    calls::{Call, Image, MasterCall, MirrorCall, NodeCall},
+    calls::{Call, CopyEndpoint, MasterCall, MirrorCall, NodeCall},
     devices::DeviceRef,
     disk_template::DiskTemplate,
     hooks::HooksVersion,
@@ -101,9 +101,10 @@ fn an_import_with_a_further_disk_restores_the_store_from_its_own_image() {
     };
     let imported = after(&op, &cluster);
     assert_eq!(imported.data_disks().len(), 3);
-    let store = Image::Disk { disk: imported.firmware_store().unwrap().volume.name.into() };
+    let store = CopyEndpoint::Disk { disk: imported.firmware_store().unwrap().volume.name.into() };
     let from = plan(&op, &cluster).steps.into_iter().find_map(|step| {
-        let Call::Master(MasterCall::CopyImage { from: Image::Export { name, .. }, to, .. }) = step.call
+        let Call::Master(MasterCall::CopyImage { from: CopyEndpoint::Export { name, .. }, to, .. }) =
+            step.call
         else {
             return None;
         };

@@ -18,7 +18,7 @@ use crate::{
     leader::{
         cluster_handle::ClusterHandle,
         events::durable::Durable,
-        reconcile::{Backoff, Schedule},
+        reconcile::{Backoff, RetryPolicy},
     },
     store::{Records, ValueError, audit::Ring, keys},
 };
@@ -26,7 +26,7 @@ use crate::{
 const TARGETS_MAX: usize = 500;
 const NAME_CHARS_MAX: usize = 63;
 const HOOKS: &str = "hooks";
-const RETRIES: Schedule = Schedule { first: Duration::from_secs(2), max: Duration::from_secs(300) };
+const RETRIES: RetryPolicy = RetryPolicy { first: Duration::from_secs(2), max: Duration::from_secs(300) };
 /// From this many failures in a row, a target is a problem.
 const FAILURES_MIN: u32 = 2;
 

@@ -9,10 +9,10 @@ use muster_core::model::Cluster;
 use uuid::Uuid;
 
 use super::decide::{Finding, Verdict};
-use crate::leader::reconcile::{Backoff, Schedule};
+use crate::leader::reconcile::{Backoff, RetryPolicy};
 
 /// The pauses before a job that did not help is repeated. Their bound keeps the wait for a node that is back short.
-const SCHEDULE: Schedule = Schedule { first: Duration::from_secs(10), max: Duration::from_secs(300) };
+const SCHEDULE: RetryPolicy = RetryPolicy { first: Duration::from_secs(10), max: Duration::from_secs(300) };
 
 /// The reconciler's past actions, by instance UUID.
 #[derive(Debug, Default)]

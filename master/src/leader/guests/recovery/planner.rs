@@ -17,10 +17,10 @@ use muster_core::{
 use super::silence::{REBOOT_WAIT, Silences};
 use crate::{
     driver::QueueRules,
-    leader::reconcile::{Backoff, Schedule, occupies, urgent},
+    leader::reconcile::{Backoff, RetryPolicy, occupies, urgent},
 };
 
-const RETRIES: Schedule = Schedule { first: Duration::from_secs(5), max: Duration::from_secs(300) };
+const RETRIES: RetryPolicy = RetryPolicy { first: Duration::from_secs(5), max: Duration::from_secs(300) };
 /// The recovery jobs that may be unfinished at once.
 const RECOVERIES_AT_ONCE: usize = 64;
 /// The instances of one node that get new replicas at once.

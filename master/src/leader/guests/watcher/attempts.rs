@@ -16,12 +16,12 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::down::Cause;
-use crate::leader::reconcile::{Backoff, Schedule, Timer, millis};
+use crate::leader::reconcile::{Backoff, RetryPolicy, Timer, millis};
 
 /// The number of attempts from which `verify` reports an error.
 pub(crate) const ATTEMPTS_ERROR: u32 = 5;
 /// The pauses from a failure to the next attempt.
-const SCHEDULE: Schedule = Schedule { first: Duration::from_secs(5), max: Duration::from_secs(300) };
+const SCHEDULE: RetryPolicy = RetryPolicy { first: Duration::from_secs(5), max: Duration::from_secs(300) };
 /// A guest that has run this long is healthy, and its history is forgotten.
 const HEALTHY_AFTER: Duration = Duration::from_secs(600);
 /// A resync overwrites the replica, which after a crash may be the only good copy: the guest must first run this long.

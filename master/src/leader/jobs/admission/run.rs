@@ -5,7 +5,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc};
 use futures::{FutureExt, future::try_join_all};
 use muster_core::{
     engine::{Admitted, Input},
-    ops::{Findings, Op, Refusal},
+    ops::{AdmissionFacts, Op, Refusal},
 };
 use muster_proto::transport::{refusal_of, refusal_status};
 use tonic::Status;
@@ -17,9 +17,13 @@ use crate::leader::state::LeaderState;
 const CHILDREN_AT_ONCE: usize = 20;
 
 /// Completes an operation with what it must know from the nodes, and refuses it if one lacks something.
-pub(crate) async fn admit(term: &LeaderState, op: &mut Op, patience: Patience) -> Result<Findings, Status> {
+pub(crate) async fn admit(
+    term: &LeaderState,
+    op: &mut Op,
+    patience: Patience,
+) -> Result<AdmissionFacts, Status> {
     let handle = &term.handle;
-    let Some(cluster) = handle.view.cluster() else { return Ok(Findings::default()) };
+    let Some(cluster) = handle.view.cluster() else { return Ok(AdmissionFacts::default()) };
     if op.properties().confines {
         protocol::check_candidates(handle, &cluster, "users or projects").await?;
     } else if op.properties().adds_iso {
@@ -58,11 +62,11 @@ pub(crate) async fn admit(term: &LeaderState, op: &mut Op, patience: Patience) -
     Ok(findings)
 }
 
-async fn gather(term: &LeaderState, subject: &Subject<'_>) -> Result<Findings, Status> {
+async fn gather(term: &LeaderState, subject: &Subject<'_>) -> Result<AdmissionFacts, Status> {
     os::check(&term.handle, subject).await?;
     storage::check_new_pool(term, subject).await?;
     storage::refresh_pools(term, subject).await;
-    Ok(Findings {
+    Ok(AdmissionFacts {
         adopted_mib: storage::adopted_sizes(term, subject).await?,
         unfit_nodes: placement::unfit_nodes(term, subject).await?,
         pending: term.pending(subject.op),
@@ -70,7 +74,7 @@ async fn gather(term: &LeaderState, subject: &Subject<'_>) -> Result<Findings, S
     })
 }
 
-async fn gather_for_child(term: &LeaderState, child: &Subject<'_>) -> Result<Findings, Status> {
+async fn gather_for_child(term: &LeaderState, child: &Subject<'_>) -> Result<AdmissionFacts, Status> {
     let found = gather(term, child).await;
     found.map_err(|why| {
         let text = format!("{}: {}", child.op.target(), why.message());
@@ -87,7 +91,9 @@ pub(crate) async fn admit_queued(term: Arc<LeaderState>, job: u64, mut op: Op, i
 }
 
 /// Returns an answer whatever becomes of the checks, because the job and its siblings wait for one.
-async fn conclude(checks: impl Future<Output = Result<Findings, Status>>) -> Result<Findings, Refusal> {
+async fn conclude(
+    checks: impl Future<Output = Result<AdmissionFacts, Status>>,
+) -> Result<AdmissionFacts, Refusal> {
     match AssertUnwindSafe(checks).catch_unwind().await {
         Ok(found) => found.map_err(|status| refusal_of(&status)),
         // Ending the daemon would not help: the next master would check the same job.
