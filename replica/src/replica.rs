@@ -150,7 +150,7 @@ impl Replica {
         let voters: Vec<MemberId> = raft.metrics().borrow_watched().membership_config.voter_ids().collect();
         // Else it would look like a member of no group until the task below has run.
         sender.send_replace(state::state_of(&raft.metrics().borrow_watched()));
-        let writing = Task::essential("store-writer").spawn(store.clone().keep_written());
+        let writing = Task::essential("store-writer").spawn(store.clone().run_writer());
         let (metrics, store_failure) = (raft.metrics(), store.failure());
         let inner = Arc::new(Inner {
             id,

@@ -127,7 +127,7 @@ impl Store {
     }
 
     /// Writes what waits, again and again, until the store is closed or fails.
-    pub(crate) async fn keep_written(self) {
+    pub(crate) async fn run_writer(self) {
         let mut any_waits = self.0.any_waits.subscribe();
         while tasks::idle(any_waits.wait_for(|any| *any)).await.is_ok() {
             tokio::time::sleep(WRITE_PAUSE).await;

@@ -84,7 +84,7 @@ pub(crate) async fn settled(candidate: &Candidate) {
 }
 
 /// Keeps the certificate that clients are shown. Never returns.
-pub(crate) async fn keep_certified(candidate: &Candidate, port: &TcpPort) {
+pub(crate) async fn run_certificate_renewal(candidate: &Candidate, port: &TcpPort) {
     let mut shown = None;
     loop {
         tasks::pass();

@@ -56,39 +56,39 @@ pub(crate) fn start(master: &Master) {
     let alive_period = Duration::from_millis(ALIVE_PERIOD_MS);
     let all = [
         Task::safeguard("cleanups").run(clean_up(term.clone())),
-        Task::safeguard("replica-losses").run(mirrors::keep_losses(handle.clone())),
-        Task::optional("restarts").run(watcher::keep(watcher.clone(), handle.clone())),
-        Task::optional("recovery").run(recovery::keep(
+        Task::safeguard("replica-losses").run(mirrors::run_loss_recorder(handle.clone())),
+        Task::optional("restarts").run(watcher::run(watcher.clone(), handle.clone())),
+        Task::optional("recovery").run(recovery::run(
             term.recovery.clone(),
             watcher.clone(),
             handle.clone(),
             candidate.clone(),
         )),
-        Task::optional("write-guards").run(recovery::keep_guards(handle.clone())),
-        Task::optional("mirror-repair").run(mirrors::keep(handle.clone(), holds_resync)),
-        Task::optional("hook-sets").run(hookset::keep(hook_sets.clone())),
-        Task::optional("hook-source").run(hookset::keep_on_change(hook_sets.clone())),
-        Task::optional("host-facts").run(host_facts::keep(
+        Task::optional("write-guards").run(recovery::run_guards(handle.clone())),
+        Task::optional("mirror-repair").run(mirrors::run(handle.clone(), holds_resync)),
+        Task::optional("hook-sets").run(hookset::run(hook_sets.clone())),
+        Task::optional("hook-source").run(hookset::run_source_watch(hook_sets.clone())),
+        Task::optional("host-facts").run(host_facts::run(
             host_facts.clone(),
             handle.commands.clone(),
             events.clone(),
         )),
-        Task::optional("comparison").run(comparison::keep(handle.clone())),
-        Task::optional("pools").run(pools::keep(term.clone())),
+        Task::optional("comparison").run(comparison::run(handle.clone())),
+        Task::optional("pools").run(pools::run(term.clone())),
         Task::optional("volumes").run(crate::leader::health::volumes::run(term.clone())),
         Task::optional("backup-schedules").run(backup_tasks::run(term.clone(), Scope::Schedules)),
-        Task::optional("backup-records").run(backups::records::keep(handle.clone())),
+        Task::optional("backup-records").run(backups::records::run(handle.clone())),
         Task::optional("offsite-backups").run(backup_tasks::run(term.clone(), Scope::Offsite)),
-        Task::optional("event-hooks").run(event_hooks::keep(events.clone(), handle.clone())),
-        Task::optional("problems").run(monitor::keep_problems(term.clone())),
-        Task::optional("guest-events").run(monitor::keep_guests(term.clone())),
-        Task::optional("notifications").run(notifications::keep(
+        Task::optional("event-hooks").run(event_hooks::run_queue(events.clone(), handle.clone())),
+        Task::optional("problems").run(monitor::run_problems(term.clone())),
+        Task::optional("guest-events").run(monitor::run_guest_events(term.clone())),
+        Task::optional("notifications").run(notifications::run(
             term.notifier.clone(),
             term.problems.clone(),
             handle.clone(),
         )),
         Task::optional("alive-record").run(every(alive_period, term.clone(), note_alive)),
-        Task::optional("master-address").run(every(LEASE_RENEWAL_INTERVAL, term.clone(), keep_address)),
+        Task::optional("master-address").run(every(LEASE_RENEWAL_INTERVAL, term.clone(), renew_address)),
         Task::optional("engine-tick").run(every(TICK_PERIOD, term.clone(), tick)),
         Task::optional("node-certificates").run(every(RENEW_PERIOD, term.clone(), renew_due)),
         Task::optional("master-certificate").run(every(OWN_PERIOD, term.clone(), renew_own)),
@@ -146,7 +146,7 @@ async fn tick(term: Arc<LeaderState>) {
     term.handle.answer(Input::Tick).await;
 }
 
-async fn keep_address(term: Arc<LeaderState>) {
+async fn renew_address(term: Arc<LeaderState>) {
     term.address.renew().await;
 }
 

@@ -200,7 +200,7 @@ impl Daemon<'_> {
 
     /// What a candidate does that is not the master, until the daemon's end.
     async fn waits(&self) {
-        let certified = standby::keep_certified(self.candidate, &self.doors.port);
+        let certified = standby::run_certificate_renewal(self.candidate, &self.doors.port);
         tokio::select! {
             () = self.stop.cancelled() => {}
             () = Task::optional("standby-certificate").run(certified) => {}

@@ -36,7 +36,7 @@ pub(crate) fn open(state_dir: &Path) {
         match files::load(&directory) {
             Ok(loaded) => {
                 *lock(archive) = loaded;
-                Task::optional("graph-files").spawn(keep_saved(directory, archive));
+                Task::optional("graph-files").spawn(run_saver(directory, archive));
             }
             Err(error) => {
                 tracing::error!("graphs will not be saved: cannot use {}: {error}", directory.display())
@@ -45,7 +45,7 @@ pub(crate) fn open(state_dir: &Path) {
     }
 }
 
-async fn keep_saved(directory: PathBuf, archive: &'static Mutex<Archive>) {
+async fn run_saver(directory: PathBuf, archive: &'static Mutex<Archive>) {
     let (mut pause, mut has_failed) = (SAVE_PAUSE_MIN, false);
     loop {
         tasks::pass();

@@ -129,7 +129,7 @@ async fn prepare_export(
 }
 
 /// Refreshes a node's records when its directories change, and otherwise now and then. Runs until it is dropped.
-pub(crate) async fn keep(handle: ClusterHandle) {
+pub(crate) async fn run(handle: ClusterHandle) {
     let mut seen: BTreeMap<NodeName, (Vec<String>, Instant)> = BTreeMap::new();
     loop {
         tasks::pass();

@@ -124,7 +124,7 @@ impl Events {
 }
 
 /// Runs the scripts of events.
-pub(crate) async fn keep(events: Arc<Events>, handle: ClusterHandle) {
+pub(crate) async fn run_queue(events: Arc<Events>, handle: ClusterHandle) {
     let mut strangers_from = Instant::now();
     loop {
         tokio::time::sleep(PAUSE).await;

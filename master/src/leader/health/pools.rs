@@ -90,7 +90,7 @@ pub(crate) fn doubtful<'a>(term: &LeaderState, cluster: &'a Cluster) -> Vec<(&'a
 }
 
 /// Polls until it is dropped.
-pub(crate) async fn keep(term: Arc<LeaderState>) {
+pub(crate) async fn run(term: Arc<LeaderState>) {
     let mut polled = Instant::now();
     loop {
         tasks::pass();

@@ -285,7 +285,7 @@ impl HostFactsStore {
 }
 
 /// Writes what is new and tells of changes.
-pub(crate) async fn keep(keeper: Arc<HostFactsStore>, records: impl RecordWriter, events: Arc<Events>) {
+pub(crate) async fn run(keeper: Arc<HostFactsStore>, records: impl RecordWriter, events: Arc<Events>) {
     loop {
         tasks::idle(keeper.news.notified()).await;
         let (batch, changes) = keeper.take_news();

@@ -41,7 +41,7 @@ const SCAN_MAX: usize = 1_000;
 /// An HTTP request occupies a thread.
 const ATTEMPTS_AT_ONCE: usize = 128;
 
-pub(crate) async fn keep(notifier: Arc<Notifier>, problems: Arc<Problems>, handle: ClusterHandle) {
+pub(crate) async fn run(notifier: Arc<Notifier>, problems: Arc<Problems>, handle: ClusterHandle) {
     let (mut attempts, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
     let (notifier, problems, handle) = (&*notifier, &*problems, &handle);
     loop {

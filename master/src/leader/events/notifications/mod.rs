@@ -15,6 +15,6 @@ mod webhook;
 pub use self::target::Target;
 pub(crate) use self::{
     change::Verb,
-    delivery::{keep, test},
+    delivery::{run, test},
     notifier::Notifier,
 };

@@ -27,7 +27,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Compares until everything is confirmed. Only a new master can find something unconfirmed.
-pub(crate) async fn keep(handle: ClusterHandle) {
+pub(crate) async fn run(handle: ClusterHandle) {
     let (mut compared, mut pause, mut due) = (None, PERIOD, Instant::now());
     while let Some(cluster) = handle.view.cluster().filter(|it| !it.unconfirmed.is_empty()) {
         tasks::pass();

@@ -11,6 +11,6 @@ mod survey;
 mod volumes;
 
 pub(crate) use self::{
-    confirm::{confirm_now, keep},
+    confirm::{confirm_now, run},
     survey::{Scope, Survey},
 };

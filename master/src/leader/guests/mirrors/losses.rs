@@ -37,7 +37,7 @@ struct Suspect<'a> {
 }
 
 /// Records losses until the daemon stops.
-pub(crate) async fn keep_losses(handle: ClusterHandle) {
+pub(crate) async fn run_loss_recorder(handle: ClusterHandle) {
     let mut changes = handle.nodes.guest_changes();
     loop {
         tasks::pass();

@@ -18,7 +18,7 @@ mod reconciler;
 
 pub(crate) use self::{
     decide::settle_reason,
-    losses::keep_losses,
+    losses::run_loss_recorder,
     observed::{ObservedMirror, ObservedMirrors, degraded, disk_words, mirror_of, mirrors_of},
-    reconciler::keep,
+    reconciler::run,
 };

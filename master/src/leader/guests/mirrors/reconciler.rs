@@ -42,7 +42,7 @@ const SYNCS_PER_NODE_MAX: usize = 8;
 pub(crate) type HoldsResync = dyn Fn(&InstanceName) -> bool + Send + Sync;
 
 /// Repairs mirrors until the daemon stops.
-pub(crate) async fn keep(handle: ClusterHandle, holds_resync: Box<HoldsResync>) {
+pub(crate) async fn run(handle: ClusterHandle, holds_resync: Box<HoldsResync>) {
     let mut keeper = Keeper { memory: History::default(), submitter: Submitter::default(), holds_resync };
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

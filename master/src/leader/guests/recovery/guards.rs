@@ -18,7 +18,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 const PASS_GAP: Duration = Duration::from_millis(50);
 
 /// Handles guards until the daemon stops.
-pub(crate) async fn keep_guards(handle: ClusterHandle) {
+pub(crate) async fn run_guards(handle: ClusterHandle) {
     let (mut changes, mut settled) = (handle.nodes.guest_changes(), None);
     loop {
         tasks::pass();

@@ -18,11 +18,11 @@ mod silence;
 mod state;
 
 pub(crate) use self::{
-    guards::keep_guards,
+    guards::run_guards,
     planner::{failover_job, fence_job, in_order, loss_job},
     probes::{await_freeze, check_silent},
     readiness::Readiness,
-    reconciler::keep,
+    reconciler::run,
     state::Recovery,
 };
 pub use self::{

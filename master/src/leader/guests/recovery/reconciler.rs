@@ -59,7 +59,7 @@ struct Reconciler {
 }
 
 /// Recovers guests until the daemon stops.
-pub(crate) async fn keep(
+pub(crate) async fn run(
     shared: Arc<Recovery>,
     watcher: Arc<Watcher>,
     handle: ClusterHandle,

@@ -14,6 +14,6 @@ mod state;
 
 pub(crate) use self::{
     attempts::{ATTEMPTS_ERROR, Attempts},
-    reconciler::keep,
+    reconciler::run,
     state::Watcher,
 };

@@ -45,7 +45,7 @@ const GAP_PER_SCAN_TIME: u32 = 9;
 const FIRST_REPORTS_WAIT: Duration = Duration::from_secs(10);
 
 /// Restarts guests until the daemon stops.
-pub(crate) async fn keep(watcher: Arc<Watcher>, handle: ClusterHandle) {
+pub(crate) async fn run(watcher: Arc<Watcher>, handle: ClusterHandle) {
     let mut reports = handle.nodes.guest_changes();
     let mut reconciler = Reconciler {
         watcher: watcher.clone(),

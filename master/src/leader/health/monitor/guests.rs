@@ -39,7 +39,7 @@ const CONFIRM: Duration = Duration::from_secs(2);
 /// Bounds one commit.
 const EVENTS_MAX: usize = 1_000;
 
-pub(crate) async fn keep_guests(term: Arc<LeaderState>) {
+pub(crate) async fn run_guest_events(term: Arc<LeaderState>) {
     let mut reports = term.handle.nodes.guest_changes();
     let (mut seen, mut unconfirmed) = (Inputs::default(), HashMap::new());
     loop {

@@ -31,7 +31,7 @@ const URGENT: (u32, Duration) = (4, Duration::from_secs(3));
 const CHANGED: (u32, Duration) = (30, Duration::from_secs(15));
 const IDLE: (u32, Duration) = (1_000, Duration::from_secs(30));
 
-pub(crate) async fn keep_problems(term: Arc<LeaderState>) {
+pub(crate) async fn run_problems(term: Arc<LeaderState>) {
     let started = Instant::now();
     let now = || Now { wall_ms: wall_clock_ms(), mono_ms: millis(started.elapsed()) };
     let (mut seen, mut passed, mut cost) = (Inputs::default(), started, Duration::ZERO);

@@ -29,6 +29,6 @@ mod watch;
 pub use assignments::HookSource;
 pub(crate) use assignments::{HookSetRecord, HookSets};
 pub(crate) use diff::{SetComparison, compare, diff};
-pub(crate) use reconciler::{before_hooks, keep};
+pub(crate) use reconciler::{before_hooks, run};
 pub(crate) use sync::{SyncFailure, SyncRequest, sync};
-pub(crate) use watch::{Changes, keep_on_change};
+pub(crate) use watch::{Changes, run_source_watch};

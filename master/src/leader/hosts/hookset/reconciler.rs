@@ -79,7 +79,7 @@ pub(super) async fn bring(
 }
 
 /// Looks after the nodes' sets.
-pub(crate) async fn keep(sets: Arc<HookSets>) {
+pub(crate) async fn run(sets: Arc<HookSets>) {
     let mut ticks = interval(LOOK_PERIOD);
     loop {
         tasks::pass();

@@ -98,7 +98,7 @@ fn describe(dir: &Path, text: &mut String, left: &mut usize) -> bool {
 }
 
 /// Syncs `hooks_source` after each change, for as long as `hooks_on_change` is set.
-pub(crate) async fn keep_on_change(sets: Arc<HookSets>) {
+pub(crate) async fn run_source_watch(sets: Arc<HookSets>) {
     let mut source = sets.source.clone();
     loop {
         let current = source.borrow_and_update().clone();

@@ -99,7 +99,7 @@ impl GuestMirrors {
 }
 
 /// Keeps a guest's leases until the future is dropped. It never waits for QEMU.
-pub(super) async fn keep(guest: &Guest) {
+pub(super) async fn run(guest: &Guest) {
     let mirrors = &guest.mirrors;
     let probes = async {
         loop {

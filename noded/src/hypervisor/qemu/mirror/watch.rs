@@ -212,7 +212,7 @@ impl GuestMirrors {
 pub(in super::super) async fn watch(guest: Arc<Guest>) {
     let leases = Arc::clone(&guest);
     // In a task of its own, because writing a record may block this one.
-    let leases = Task::essential("guest-leases").spawn(async move { lease::keep(&leases).await });
+    let leases = Task::essential("guest-leases").spawn(async move { lease::run(&leases).await });
     let mut pulses = Pulses::default();
     let mut ticks = interval(WATCH_PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -28,11 +28,11 @@ const SPACE_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) async fn auto_resume(guest: Arc<Guest>, disks: DiskStores) {
     tokio::select! {
         () = guest.ended() => {}
-        () = keep_retrying(&guest, SpaceWatch { disks, had_room: false, query: None }) => {}
+        () = retry_until_resumed(&guest, SpaceWatch { disks, had_room: false, query: None }) => {}
     }
 }
 
-async fn keep_retrying(guest: &Guest, mut space: SpaceWatch) {
+async fn retry_until_resumed(guest: &Guest, mut space: SpaceWatch) {
     let mut interval = INTERVAL_MIN;
     loop {
         let running_since = Instant::now();
