@@ -107,6 +107,12 @@ impl VolumeRef {
         VolumeRef { pool: PoolName::built_in(template), name, info: None }
     }
 
+    /// Whether it is a plain file in its node's storage directory, which is the built-in pool `file`. A node's state
+    /// report lists only those volumes, and their UUID alone names them.
+    pub fn is_in_storage_dir(&self) -> bool {
+        *self == VolumeRef::from(self.name)
+    }
+
     pub fn kind(&self) -> PoolKind {
         let built_in = || Pool::built_in(&self.pool).map_or(PoolKind::FILE, |pool| pool.kind);
         self.info.as_ref().map_or_else(built_in, |info| info.kind)
@@ -165,7 +171,7 @@ pub(crate) mod compact {
     }
 
     pub(crate) fn serialize<S: Serializer>(volume: &VolumeRef, to: S) -> Result<S::Ok, S::Error> {
-        if *volume == volume.name.into() { volume.name.serialize(to) } else { volume.serialize(to) }
+        if volume.is_in_storage_dir() { volume.name.serialize(to) } else { volume.serialize(to) }
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<VolumeRef, D::Error> {

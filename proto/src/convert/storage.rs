@@ -122,7 +122,7 @@ pub(super) mod split_volume {
     }
 
     pub(crate) fn write(volume: VolumeRef) -> Wire {
-        (volume.name.write(), (volume != volume.name.into()).then(|| volume.into()))
+        (volume.name.write(), (!volume.is_in_storage_dir()).then(|| volume.into()))
     }
 }
 

@@ -79,7 +79,7 @@ pub(crate) fn serve(cluster: &Cluster, instance: &Instance, copies: &[Replica]) 
         volumes: copies
             .iter()
             .map(|copy| &copy.mirror.volume)
-            .filter(|it| **it != it.name.into())
+            .filter(|it| !it.is_in_storage_dir())
             .cloned()
             .collect(),
         listen: data_address(cluster, node),

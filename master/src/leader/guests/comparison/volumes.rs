@@ -67,7 +67,7 @@ async fn list(
     volumes: Vec<VolumeRef>,
 ) -> Result<Listing, String> {
     let is_outdated = handle.nodes.info(node).is_some_and(|it| it.is_protocol_2());
-    if volumes.iter().all(|it| *it == it.name.into()) && (state.problems.is_empty() || is_outdated) {
+    if volumes.iter().all(|it| it.is_in_storage_dir()) && (state.problems.is_empty() || is_outdated) {
         return Ok(state.disks.iter().map(|it| (format!("{}.raw", it.uuid), Some(it.size_mib))).collect());
     }
     if is_outdated {

@@ -93,7 +93,7 @@ fn suspects<'a>(handle: &ClusterHandle, cluster: &'a Cluster, states: &NodeState
         files.extend(state.disks.iter().filter_map(|it| Uuid::try_parse(&it.uuid).ok()));
     }
     let is_missing = |Mirror { node, volume, .. }: &Mirror| {
-        *volume == volume.name.into()
+        volume.is_in_storage_dir()
             && !files.contains(&volume.name)
             && states.get(node).is_some_and(|state| state.problems.is_empty())
             && handle.nodes.not_reached(node).is_none()

@@ -25,7 +25,7 @@ pub(super) fn file_findings(
 ) {
     let mut wanted: BTreeMap<String, String> = BTreeMap::new();
     // A node's state has the files of the pool `file`. Another pool may share their directory.
-    let (is_listed, mut others) = (|volume: &VolumeRef| *volume == volume.name.into(), BTreeSet::new());
+    let (is_listed, mut others) = (|volume: &VolumeRef| volume.is_in_storage_dir(), BTreeSet::new());
     for instance in instances {
         others.extend(
             instance

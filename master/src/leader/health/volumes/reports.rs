@@ -47,7 +47,7 @@ fn expected<'a>(cluster: &'a Cluster, pool: &'a Pool) -> BTreeMap<&'a NodeName, 
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for instance in cluster.instances_in_pool(&pool.name) {
         for (snapshot, disk @ Disk { volume, .. }) in instance.snapshot_disks() {
-            if volume.pool == pool.name && *volume != volume.name.into() {
+            if volume.pool == pool.name && !volume.is_in_storage_dir() {
                 let (size_mib, owner) =
                     (disk.size_mib, format!("snapshot {} of {}", snapshot.name, instance.name));
                 all.entry(cluster.node_of_snapshot(instance, snapshot, disk)).or_default().push(Expected {
@@ -60,7 +60,7 @@ fn expected<'a>(cluster: &'a Cluster, pool: &'a Pool) -> BTreeMap<&'a NodeName, 
         for (index, disk) in
             instance.disks.iter().enumerate().filter(|(_, disk)| disk.volume.pool == pool.name)
         {
-            for (node, volume) in disk.volumes(&instance.primary).filter(|(_, it)| **it != it.name.into()) {
+            for (node, volume) in disk.volumes(&instance.primary).filter(|(_, it)| !it.is_in_storage_dir()) {
                 let role = if *volume == disk.volume { "disk" } else { "replica of disk" };
                 all.entry(node).or_default().push(Expected {
                     volume,
