@@ -76,17 +76,21 @@ fn dispatch(
         NodeCall::Volume(call) => {
             volume_calls::perform(call, on, pools, task).map_err(|error| error_chain(&*error))
         }
+        // A guest that is gone has no devices to change. Its next start follows the configuration.
         NodeCall::DiskOpen { instance, disk, .. } => {
-            done(on.hypervisors.of_guest(*instance).open_disk(*instance, disk))
+            let Some(hypervisor) = on.hypervisors.of_guest(*instance) else { return Ok(Output::default()) };
+            done(hypervisor.open_disk(*instance, disk))
                 .map_err(|error| explain_share(on, [&disk.volume.pool], error))?;
             done(volume_calls::record_clients(on, *instance, [&disk.volume]))
         }
-        NodeCall::DiskClose { instance, disk, .. } => {
-            done(on.hypervisors.of_guest(*instance).close_disk(*instance, *disk))
-        }
-        NodeCall::Hotplug { instance, change, .. } => {
-            done(on.hypervisors.of_guest(*instance).hotplug(*instance, change, cancel))
-        }
+        NodeCall::DiskClose { instance, disk, .. } => match on.hypervisors.of_guest(*instance) {
+            Some(hypervisor) => done(hypervisor.close_disk(*instance, *disk)),
+            None => Ok(Output::default()),
+        },
+        NodeCall::Hotplug { instance, change, .. } => match on.hypervisors.of_guest(*instance) {
+            Some(hypervisor) => done(hypervisor.hotplug(*instance, change, cancel)),
+            None => Ok(Output::default()),
+        },
         NodeCall::GuestStart { guest, force, paused, lock_wait_ms } => {
             // A guest that is up here holds the locks itself.
             if !on.hypervisors.is_up(guest.uuid) {
@@ -96,11 +100,7 @@ fn dispatch(
         }
         NodeCall::GuestResume { instance, .. } => resume(on, *instance, cancel),
         NodeCall::GuestStop { instance, timeout_ms, .. } => stop(on, *instance, *timeout_ms, cancel),
-        NodeCall::GuestReboot { instance, timeout_ms, .. } => {
-            may_resume(on, *instance)?;
-            let limit = Duration::from_millis(*timeout_ms);
-            done(on.hypervisors.of_guest(*instance).reboot(*instance, limit, cancel))
-        }
+        NodeCall::GuestReboot { instance, timeout_ms, .. } => reboot(on, *instance, *timeout_ms, cancel),
         NodeCall::OsCreate { guest, reinstall, context } => install(on, guest, context, *reinstall, task),
         NodeCall::OsRename { guest, old_name, context } => {
             prepare_writes(on, guest)?;
@@ -140,8 +140,16 @@ fn dispatch(
     }
 }
 
+fn reboot(on: &Node, instance: Uuid, timeout_ms: u64, cancel: &Cancel) -> Result<Output, String> {
+    may_resume(on, instance)?;
+    let hypervisor = on.hypervisors.require_guest(instance).map_err(|error| error_chain(&error))?;
+    done(hypervisor.reboot(instance, Duration::from_millis(timeout_ms), cancel))
+}
+
+/// Stops a guest. One that is gone counts as stopped, because undos and repeats rely on that.
 fn stop(on: &Node, instance: Uuid, timeout_ms: u64, cancel: &Cancel) -> Result<Output, String> {
-    let stopped = on.hypervisors.of_guest(instance).stop(instance, Duration::from_millis(timeout_ms), cancel);
+    let Some(hypervisor) = on.hypervisors.of_guest(instance) else { return Ok(Output::default()) };
+    let stopped = hypervisor.stop(instance, Duration::from_millis(timeout_ms), cancel);
     stopped.map(warned).map_err(|error| error_chain(&error))
 }
 
@@ -289,7 +297,7 @@ fn explain_share<'a>(on: &Node, pools: impl IntoIterator<Item = &'a PoolName>, e
 fn resume(on: &Node, instance: Uuid, cancel: &Cancel) -> Result<Output, String> {
     // Replicas that are being mirrored by now stay in sync.
     mark_copies_stale(on, instance)?;
-    let hypervisor = on.hypervisors.of_guest(instance);
+    let hypervisor = on.hypervisors.require_guest(instance).map_err(|error| error_chain(&error))?;
     let arrived_at_ms = hypervisor.moves().ok().and_then(|moves| moves.arrived_at_ms(instance));
     hypervisor.resume(instance, cancel).map_err(|error| error_chain(&error))?;
     let paused_ms = arrived_at_ms.and_then(|since| wall_clock_ms().checked_sub(since));

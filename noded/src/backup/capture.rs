@@ -12,7 +12,7 @@ use crate::{
     backup::BackupError,
     cancel::Cancel,
     disk_data::sparse::SparseFile,
-    hypervisor::CaptureRequest,
+    hypervisor::{CaptureRequest, Hypervisor},
     jobs::{captures::Capture, transfers::Transfer},
     node::Node,
     storage::{DiskAddress, MIB},
@@ -24,11 +24,15 @@ const WATCH_PERIOD: Duration = Duration::from_millis(100);
 pub(super) fn begin(node: &Arc<Node>, job: u64, request: &CaptureRequest<'_>) -> Result<Arc<Capture>> {
     let instance = request.instance;
     release(node, instance)?;
-    let live =
-        match node.hypervisors.of_guest(instance).captures().filter(|_| node.hypervisors.is_up(instance)) {
-            Some(captures) => Some(captures.capture(request)?),
-            None => (request.at_instant)().map(|()| None)?,
-        };
+    let captures = node.hypervisors.of_guest(instance).and_then(Hypervisor::captures);
+    let live = match captures {
+        Some(captures) if node.hypervisors.is_up(instance) => Some(captures.capture(request)?),
+        // No guest writes to the disks, so they are read directly.
+        Some(_) | None => {
+            (request.at_instant)()?;
+            None
+        }
+    };
     let capture = node.captures.insert(request, live);
     let saves_data = capture.is_live() && !request.volumes.is_empty();
     tokio::spawn(watch(Arc::clone(node), Arc::clone(&capture), node.transfers.begin(job), saves_data));

@@ -18,12 +18,12 @@ const CONSOLE_LINES: usize = 8;
 const LINE_CHARS_MAX: usize = 160;
 
 pub(super) fn await_agent(on: &Node, instance: Uuid, timeout_ms: u64, cancel: &Cancel) -> Result<Output> {
-    let (hypervisor, begun) = (on.hypervisors.of_guest(instance), Instant::now());
+    let begun = Instant::now();
     let why = loop {
+        let Some(hypervisor) = on.hypervisors.of_guest(instance) else {
+            break "the guest has stopped".to_owned();
+        };
         let Some(agents) = hypervisor.agents() else {
-            if !hypervisor.knows(instance) {
-                break "the guest has stopped".to_owned();
-            }
             let warnings = vec!["a fake guest has no agent, so this drill tests only the restore".to_owned()];
             return Ok(Output { warnings, ..Output::default() });
         };

@@ -62,7 +62,7 @@ pub(super) fn perform(
 }
 
 fn moves(on: &Node, instance: Uuid) -> Result<&dyn LiveMigration, HypervisorError> {
-    on.hypervisors.of_guest(instance).moves()
+    on.hypervisors.require_guest(instance)?.moves()
 }
 
 fn describe(

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::guest_calls::GuestCalls;
 use crate::{
     cancel::Cancel,
-    hypervisor::{GuestReport, Hypervisors, RunState},
+    hypervisor::{GuestReport, Hypervisor, Hypervisors, RunState},
 };
 
 /// The longest timeout that is accepted.
@@ -93,7 +93,10 @@ fn stop_guest(
     };
     cancel_migration(hypervisors, instance);
     let left = deadline.saturating_duration_since(Instant::now());
-    let outcome = match hypervisors.of_guest(instance).stop_for_host(instance, left) {
+    let Some(hypervisor) = hypervisors.of_guest(instance) else {
+        return Some(line(Some(&guest), Ok("stopped or migrated meanwhile")));
+    };
+    let outcome = match hypervisor.stop_for_host(instance, left) {
         Ok(true) => "shut down",
         Ok(false) if Instant::now() >= deadline => "forced off, because it did not shut down in time",
         Ok(false) if guest.state == RunState::Paused => "forced off, because it was paused",
@@ -105,7 +108,7 @@ fn stop_guest(
 
 /// Resumes a guest that is between two steps of a migration, so that it can shut down.
 fn cancel_migration(hypervisors: &Hypervisors, instance: Uuid) {
-    let Ok(moves) = hypervisors.of_guest(instance).moves() else { return };
+    let Some(Ok(moves)) = hypervisors.of_guest(instance).map(Hypervisor::moves) else { return };
     let (done, timed_out) = (Cancel::default(), Cancel::default());
     thread::scope(|scope| {
         scope.spawn(|| done.wait(MIGRATION_LIMIT).map(|()| timed_out.cancel()));

@@ -42,9 +42,7 @@ impl Hypervisors {
             .iter()
             .flat_map(|guest| &guest.spec)
             .any(|spec| spec.disks.iter().any(|disk| disk.volume.name == volume))
-            || guests.iter().any(|guest| {
-                self.of_guest(guest.instance).disk_moves().targets(guest.instance).contains(&volume)
-            });
+            || guests.iter().any(|guest| self.move_targets(guest.instance).contains(&volume));
         (is_open || (problems.is_empty() && guests.iter().all(|guest| guest.spec.is_some())))
             .then_some(is_open)
     }
@@ -79,9 +77,23 @@ impl Hypervisors {
         self.all().filter_map(Hypervisor::logs).try_for_each(|logs| logs.remove(instance))
     }
 
-    /// Returns the hypervisor that knows a guest, or else the fake one, which must not report a copy of its disks as done.
-    pub fn of_guest(&self, instance: Uuid) -> &dyn Hypervisor {
-        self.all().find(|hypervisor| hypervisor.knows(instance)).unwrap_or(&self.fake)
+    /// Returns the hypervisor that has a guest, up or ended. `None` if it was stopped or never ran here: each caller
+    /// decides what that means for its call.
+    pub fn of_guest(&self, instance: Uuid) -> Option<&dyn Hypervisor> {
+        self.all().find(|hypervisor| hypervisor.knows(instance))
+    }
+
+    /// Returns the hypervisor of a guest, for a call that cannot succeed without the guest.
+    ///
+    /// # Errors
+    /// When no hypervisor has it.
+    pub fn require_guest(&self, instance: Uuid) -> Result<&dyn Hypervisor, HypervisorError> {
+        self.of_guest(instance).ok_or(HypervisorError::NotRunning(instance))
+    }
+
+    /// Lists the new volumes of a guest's disk move that has not ended.
+    pub(crate) fn move_targets(&self, instance: Uuid) -> Vec<Uuid> {
+        self.of_guest(instance).map(|it| it.disk_moves().targets(instance)).unwrap_or_default()
     }
 
     /// What mirrors guests' disks. (A guest that is down is not known any more, and its copies are.)
@@ -105,9 +117,11 @@ impl Hypervisors {
         let (guests, _) = self.states();
         let mut killed = Ok(());
         for GuestReport { instance, generation, .. } in guests {
-            if present.iter().any(|(of, now)| *of == instance && generation < *now) {
+            if present.iter().any(|(of, now)| *of == instance && generation < *now)
+                && let Some(hypervisor) = self.of_guest(instance)
+            {
                 tracing::warn!(guest = %instance, generation, "killing a stale guest");
-                killed = killed.and(self.of_guest(instance).kill(instance));
+                killed = killed.and(hypervisor.kill(instance));
             }
         }
         killed
@@ -159,7 +173,7 @@ impl Hypervisors {
         if !self.is_up(instance) {
             return Err(HypervisorError::NotRunning(instance));
         }
-        let hypervisor = self.of_guest(instance);
+        let hypervisor = self.require_guest(instance)?;
         match hypervisor.consoles() {
             Some(consoles) => consoles.console(instance),
             None => Err(HypervisorError::NoConsole(hypervisor.kind())),
@@ -174,7 +188,7 @@ impl Hypervisors {
         if !self.is_up(instance) {
             return Err(HypervisorError::NotRunning(instance));
         }
-        let hypervisor = self.of_guest(instance);
+        let hypervisor = self.require_guest(instance)?;
         hypervisor.screens().ok_or(HypervisorError::NoScreen(hypervisor.kind()))?.screen(instance)
     }
 

@@ -191,7 +191,6 @@ impl DiskMoves for Fake {
         _: ProgressFn<'_>,
         _: &Cancel,
     ) -> Result<(), HypervisorError> {
-        // It also gets the calls for real guests that the node does not know. Nobody has copied their disks.
         self.read_up(disks.instance)?.map(drop).ok_or(HypervisorError::NotRunning(disks.instance))
     }
 

@@ -12,7 +12,7 @@ use muster_core::calls::Output;
 use muster_host::lock;
 use uuid::Uuid;
 
-use crate::hypervisor::{CaptureRequest, Captured, CapturedDisk, HypervisorError, Hypervisors};
+use crate::hypervisor::{CaptureRequest, Captured, CapturedDisk, Hypervisor, HypervisorError, Hypervisors};
 
 #[derive(Debug)]
 pub(crate) struct Capture {
@@ -86,8 +86,12 @@ impl Capture {
             lock(&self.baselines).clear();
             // The space of the scratch files is freed once they are closed.
             self.live.iter().for_each(|live| lock(live).disks.clear());
-            let captures = hypervisors.of_guest(self.instance).captures().filter(|_| self.is_live());
-            captures.map_or(Ok(()), |it| it.release(self.instance))?;
+            // A guest that is gone has taken its capture along.
+            if self.is_live()
+                && let Some(captures) = hypervisors.of_guest(self.instance).and_then(Hypervisor::captures)
+            {
+                captures.release(self.instance)?;
+            }
             *end = Some(why);
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::{error::Error, sync::Weak, time::Duration};
 
 use muster_core::{
-    calls::{MigrationCall, MirrorCall, NodeCall, Output, VolumeCall, disk_path_key},
+    calls::{DiskMove, MigrationCall, MirrorCall, NodeCall, Output, VolumeCall, disk_path_key},
     storage::VolumeRef,
 };
 use muster_host::{error_chain, tasks};
@@ -82,7 +82,7 @@ fn refuse_during_move(call: &NodeCall, on: &Node) -> Result<(), String> {
         NodeCall::GuestStop { .. } | NodeCall::Mirror(MirrorCall::Stop { .. } | MirrorCall::Check { .. })
     );
     match call.object().filter(|_| !is_safe) {
-        Some(guest) if !on.hypervisors.of_guest(guest).disk_moves().targets(guest).is_empty() => {
+        Some(guest) if !on.hypervisors.move_targets(guest).is_empty() => {
             Err("a move of its disks has not ended: gnt-cluster verify names the pending step or the job to repair".to_owned())
         }
         Some(_) | None => Ok(()),
@@ -95,8 +95,10 @@ pub(crate) fn record_clients<'a>(
     guest: Uuid,
     volumes: impl IntoIterator<Item = &'a VolumeRef>,
 ) -> Result<(), StorageError> {
-    let has_clients =
-        || on.hypervisors.of_guest(guest).kind().writes_to_disks() && on.hypervisors.is_up(guest);
+    let has_clients = || {
+        on.hypervisors.of_guest(guest).is_some_and(|it| it.kind().writes_to_disks())
+            && on.hypervisors.is_up(guest)
+    };
     volumes
         .into_iter()
         .filter(|it| it.kind().fences && has_clients())
@@ -112,7 +114,6 @@ pub(crate) fn perform(
     let each = |volumes: &[VolumeRef], action: &dyn Fn(&Volume) -> Result<(), StorageError>| {
         volumes.iter().try_for_each(|volume| action(&on.disks.exactly(volume)?))
     };
-    let moves = |guest| on.hypervisors.of_guest(guest).disk_moves();
     match call {
         VolumeCall::CheckPool { pool } => {
             let query = PoolQuery {
@@ -143,19 +144,31 @@ pub(crate) fn perform(
         VolumeCall::Share { volumes } => each(volumes, &|it| it.attach(Some(Access::Shared)).map(drop))?,
         VolumeCall::Unshare { volumes } => each(volumes, &|it| it.attach(Some(Access::Exclusive)).map(drop))?,
         VolumeCall::Fence { node, volumes } => each(volumes, &|it| it.fence(node.as_str()))?,
-        VolumeCall::MoveStart(disks) => {
-            let opened = || record_clients(on, disks.instance, disks.volumes.iter().map(|(_, new)| new));
-            match moves(disks.instance).start_move(disks, &opened, task.bandwidth, task.tell, task.cancel) {
-                Err(error @ HypervisorError::NotRunning(_)) => {
-                    return Err(format!("{error}: start the instance or shut it down first").into());
-                }
-                started => started?,
+        VolumeCall::MoveStart(disks) => match start_move(on, disks, task) {
+            Err(error @ HypervisorError::NotRunning(_)) => {
+                return Err(format!("{error}: start the instance or shut it down first").into());
             }
-        }
-        VolumeCall::MoveCommit(disks) => moves(disks.instance).end_move(disks, MoveEnd::Commit)?,
-        VolumeCall::MoveAbort(disks) => moves(disks.instance).end_move(disks, MoveEnd::Abort)?,
+            started => started?,
+        },
+        VolumeCall::MoveCommit(disks) => end_move(on, disks, MoveEnd::Commit)?,
+        VolumeCall::MoveAbort(disks) => end_move(on, disks, MoveEnd::Abort)?,
     }
     Ok(Output::default())
+}
+
+/// Has a guest copy its disks. Without the guest nothing is copied, and a success would replace them with empty volumes.
+fn start_move(on: &Node, disks: &DiskMove, task: Task<'_>) -> Result<(), HypervisorError> {
+    let opened = || record_clients(on, disks.instance, disks.volumes.iter().map(|(_, new)| new));
+    let moves = on.hypervisors.require_guest(disks.instance)?.disk_moves();
+    moves.start_move(disks, &opened, task.bandwidth, task.tell, task.cancel)
+}
+
+/// Ends a move. A guest that is gone has closed both the old and the new volumes.
+fn end_move(on: &Node, disks: &DiskMove, end: MoveEnd) -> Result<(), HypervisorError> {
+    match on.hypervisors.of_guest(disks.instance) {
+        Some(hypervisor) => hypervisor.disk_moves().end_move(disks, end),
+        None => Ok(()),
+    }
 }
 
 fn refuse_open(on: &Node, volumes: &[VolumeRef]) -> Result<(), String> {

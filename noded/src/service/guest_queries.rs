@@ -27,7 +27,7 @@ pub(super) async fn read_log(node: Arc<Node>, instance: &str) -> Result<v1::Gues
 pub(super) async fn ask_agents(node: &Node, instances: &[String]) -> Result<v1::AskAgentsResponse, Status> {
     let instances = instances.iter().map(|instance| uuid("instance", instance));
     let queries = instances.collect::<Result<BTreeSet<_>, _>>()?.into_iter().filter_map(|instance| {
-        let query = node.hypervisors.of_guest(instance).agents()?.interfaces(instance);
+        let query = node.hypervisors.of_guest(instance)?.agents()?.interfaces(instance);
         Some(async move { Some((instance.to_string(), report(query.await?))) })
     });
     let queries: Vec<_> = queries.collect();

@@ -2,7 +2,8 @@
 
 use muster_proto::v1::{
     DiskClose, DiskCreate, DiskOpen, DiskRemove, EndJobRequest, ExportPublish, ExportRemove, ExportStage,
-    Guest, GuestDisk, GuestStart, GuestStop, HelloRequest, RunState, execute_event::Event, node_call::Call,
+    Guest, GuestDisk, GuestReboot, GuestResume, GuestStart, GuestStop, HelloRequest, MigrateSend,
+    MigrationCall, RunState, execute_event::Event, migration_call, node_call::Call,
 };
 use prost::Message;
 
@@ -109,6 +110,34 @@ async fn a_disk_opened_in_a_running_guest_is_reported_without_a_device() {
     assert!(refused.contains("the guest uses it"), "{refused}");
     program.call("4/1/1", close(uuid(3))).await.unwrap();
     assert_eq!(disks().await, [(uuid(2), true)]);
+}
+
+#[tokio::test]
+async fn an_absent_guest_can_be_stopped_but_not_sent_rebooted_or_resumed() {
+    let program = Program::start().await;
+    let (instance_uuid, name) = (uuid(1), "web1".to_owned());
+    let send = MigrateSend {
+        instance_uuid: instance_uuid.clone(),
+        name: name.clone(),
+        peer: "node2".to_owned(),
+        ip: "127.0.0.1".to_owned(),
+        port: 1,
+        ..MigrateSend::default()
+    };
+    let calls = [
+        Call::Migration(MigrationCall { call: Some(migration_call::Call::Send(send)) }),
+        Call::GuestReboot(GuestReboot {
+            instance_uuid: instance_uuid.clone(),
+            timeout_ms: 0,
+            name: name.clone(),
+        }),
+        Call::GuestResume(GuestResume { instance_uuid, name }),
+    ];
+    for (step, call) in (1..).zip(calls) {
+        let refused = program.call(&format!("1/{step}/1"), call).await.unwrap_err();
+        assert!(refused.contains("is not running on this node"), "step {step}: {refused}");
+    }
+    program.call("2/1/1", guest_stop()).await.unwrap();
 }
 
 #[tokio::test]
