@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_core::offsite::Selection;
+use muster_core::{offsite::Selection, ops::NeededRelease};
 use muster_host::wall_clock_ms;
 use muster_proto::{
     convert::offsite as wire,
@@ -64,7 +64,7 @@ impl OffsiteService for Offsite {
             (ClientRequest::of(&request)?, self.0.handle.cluster()?, &self.0.authority);
         let (name, change) = wire::read_secrets(request.into_inner())?;
         call.audit(|entry| entry.target = name.to_string());
-        admission::check_candidates(&self.0.handle, &cluster, "remotes").await?;
+        admission::check_candidates(&self.0.handle, &cluster, NeededRelease::REMOTES).await?;
         let before = cluster.offsite.remotes.get(&name).and_then(|it| keys.remote_secrets(it.secrets_id));
         let secrets = before.unwrap_or_default().changed(change).map_err(Status::invalid_argument)?;
         let id = keys.store_remote_secrets(secrets, wall_clock_ms()).await.map_err(internal)?;

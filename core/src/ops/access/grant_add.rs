@@ -10,8 +10,8 @@ use crate::{
     model::Cluster,
     names::ProjectName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
-        examples,
+        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, examples,
     },
 };
 
@@ -44,7 +44,10 @@ impl Operation for GrantAdd {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties { confines: self.project.is_some(), ..Properties::default() }
+        Properties {
+            needs_release: self.project.is_some().then_some(NeededRelease::ACCESS),
+            ..Properties::default()
+        }
     }
 
     fn locks(&self) -> Locks {

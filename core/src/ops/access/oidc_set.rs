@@ -9,8 +9,8 @@ use crate::{
     locks::Locks,
     model::Cluster,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
-        examples,
+        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, examples,
     },
 };
 
@@ -41,7 +41,10 @@ impl Operation for OidcSet {
     }
 
     fn properties(&self) -> Properties {
-        Properties { confines: self.provider.is_some(), ..Properties::default() }
+        Properties {
+            needs_release: self.provider.is_some().then_some(NeededRelease::ACCESS),
+            ..Properties::default()
+        }
     }
 
     fn locks(&self) -> Locks {

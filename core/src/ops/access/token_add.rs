@@ -10,8 +10,8 @@ use crate::{
     model::Cluster,
     names::{ProjectName, TokenName, UserName},
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
-        examples,
+        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, examples,
     },
 };
 
@@ -54,7 +54,7 @@ impl Operation for TokenAdd {
     }
 
     fn properties(&self) -> Properties {
-        Properties { confines: true, ..Properties::default() }
+        Properties { needs_release: Some(NeededRelease::ACCESS), ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -9,8 +9,8 @@ use crate::{
     model::Cluster,
     names::{GroupName, UserName},
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
-        examples,
+        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, examples,
     },
 };
 
@@ -43,7 +43,7 @@ impl Operation for UserAdd {
     }
 
     fn properties(&self) -> Properties {
-        Properties { confines: true, ..Properties::default() }
+        Properties { needs_release: Some(NeededRelease::ACCESS), ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -17,8 +17,9 @@ use crate::{
     names::{InstanceName, NodeName, RemoteName},
     offsite::{OffsiteChange, Proof},
     ops::{
-        BackupChoice, CheckInput, Condition, ImportSource, Inquiry, InstanceAdd, KnownName, ObjectKind,
-        Omitted, Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        BackupChoice, CheckInput, Condition, ImportSource, Inquiry, InstanceAdd, KnownName, NeededRelease,
+        ObjectKind, Omitted, Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext,
         common::{
             lookup,
             mirroring::{self, StartOptions},
@@ -147,7 +148,11 @@ impl Operation for BackupDrill {
     }
 
     fn properties(&self) -> Properties {
-        Properties { is_copy: true, extends_backups: true, ..Properties::default() }
+        Properties {
+            is_copy: true,
+            needs_release: Some(NeededRelease::BACKUP_SETTINGS),
+            ..Properties::default()
+        }
     }
 
     fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {

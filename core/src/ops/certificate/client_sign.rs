@@ -10,8 +10,8 @@ use crate::{
     model::{Client, Cluster},
     names::ClientName,
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, access,
-        common::plan_parts, examples,
+        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        access, common::plan_parts, examples,
     },
 };
 
@@ -55,7 +55,10 @@ impl Operation for ClientCertificateSign {
     }
 
     fn properties(&self) -> Properties {
-        Properties { confines: self.project.is_some(), ..Properties::default() }
+        Properties {
+            needs_release: self.project.is_some().then_some(NeededRelease::ACCESS),
+            ..Properties::default()
+        }
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Client, Refusal> {

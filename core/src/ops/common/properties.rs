@@ -21,10 +21,8 @@ pub struct Properties {
     pub allocates: bool,
     /// It adds or removes image files on nodes.
     pub changes_images: bool,
-    /// It records an ISO image, which releases before 0.3.0 cannot read.
-    pub adds_iso: bool,
-    /// It records a remote, a drill or a setting of a schedule, which they cannot read either.
-    pub extends_backups: bool,
+    /// It records something that older master candidates would misread, or would not enforce.
+    pub needs_release: Option<NeededRelease>,
     /// The stored secrets that it gives to a remote, and which must outlive its wait in the queue.
     pub remote_secrets: Option<uuid::Uuid>,
     /// The job whose failed undos it repeats.
@@ -35,14 +33,29 @@ pub struct Properties {
     pub probes_new_pool: bool,
     /// The results of its post scripts are part of its own (hook rule R7).
     pub post_hooks_decide: bool,
-    /// It adds a credential or a grant that releases before 0.3.0 do not enforce.
-    pub confines: bool,
     /// It takes access away, so a drained queue accepts it.
     pub revokes: bool,
     /// A violation of the instance policy is only a warning, unless a project's member asks.
     pub waives_policy: bool,
     /// It records the instances that the nodes have, so no project rule or quota can refuse it.
     pub adopts_state: bool,
+}
+
+/// A feature that every master candidate must know before it is used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NeededRelease {
+    /// The first release that has it.
+    pub release: &'static str,
+    /// A plural noun, to follow `knows no` in the refusal.
+    pub feature: &'static str,
+}
+
+impl NeededRelease {
+    pub const ACCESS: Self = NeededRelease { release: "0.3.0", feature: "users or projects" };
+    pub const BACKUP_SETTINGS: Self =
+        NeededRelease { release: "0.3.0", feature: "such backup settings or jobs" };
+    pub const ISO_IMAGES: Self = NeededRelease { release: "0.3.0", feature: "ISO images" };
+    pub const REMOTES: Self = NeededRelease { release: "0.3.0", feature: "remotes" };
 }
 
 /// How `global-pre.d` and the directories of effects apply to an operation. `docs/hooks/writing.md` lists the exceptions.

@@ -20,8 +20,9 @@ use crate::{
     names::{InstanceName, NodeName},
     offsite::OffsiteChange,
     ops::{
-        BackupChoice, CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind, OpenRoles,
-        Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        BackupChoice, CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, NeededRelease,
+        ObjectKind, OpenRoles, Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext,
         backup::hardware,
         common::{guest, hooks, lookup, mirroring, plan_parts, volumes},
         disk::recreate::check_nodes,
@@ -230,7 +231,7 @@ impl Operation for InstanceRestore {
     fn properties(&self) -> Properties {
         Properties {
             is_copy: true,
-            extends_backups: true,
+            needs_release: Some(NeededRelease::BACKUP_SETTINGS),
             waives_policy: true,
             allocates: self.is_lost || !self.nodes.is_empty(),
             ..Properties::default()

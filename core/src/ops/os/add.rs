@@ -10,7 +10,8 @@ use crate::{
     model::Cluster,
     names::{NodeName, OsName},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        CheckInput, KnownName, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
+        Row,
         common::{lookup, plan_parts},
         examples,
     },
@@ -75,8 +76,8 @@ impl Operation for OsAdd {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        let adds_iso = self.content.format == ImageFormat::Iso;
-        Properties { is_copy: true, changes_images: true, adds_iso, ..Properties::default() }
+        let needs_release = (self.content.format == ImageFormat::Iso).then_some(NeededRelease::ISO_IMAGES);
+        Properties { is_copy: true, changes_images: true, needs_release, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

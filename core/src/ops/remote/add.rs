@@ -14,8 +14,8 @@ use crate::{
     names::RemoteName,
     offsite::{OffsiteChange, Remote, RemoteState},
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, common::plan_parts, examples,
+        CheckInput, KnownName, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
+        Row, SubmitContext, common::plan_parts, examples,
     },
 };
 
@@ -59,7 +59,7 @@ impl Operation for RemoteAdd {
 
     fn properties(&self) -> Properties {
         Properties {
-            extends_backups: true,
+            needs_release: Some(NeededRelease::BACKUP_SETTINGS),
             remote_secrets: self.settings.secrets_id,
             ..Properties::default()
         }

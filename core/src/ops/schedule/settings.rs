@@ -12,7 +12,10 @@ use crate::{
         backup::{BackupSchedule, BackupSchedules, DAY_MS, Drills, GENERATIONS_MAX, TimeOfDay, TimeZone},
     },
     names::{InstanceName, NodeName, RemoteName, ScheduleName},
-    ops::{Change, CheckInput, KnownName, Plan, Properties, Refusal, backup::drill, common::lookup},
+    ops::{
+        Change, CheckInput, KnownName, NeededRelease, Plan, Properties, Refusal, backup::drill,
+        common::lookup,
+    },
     storage::PoolName,
     tags::Tag,
     text,
@@ -73,7 +76,10 @@ impl ScheduleSettings {
             || self.every_ms.or(self.drill_every_ms).is_some()
             || self.keep_last.is_some()
             || self.remote.is_some();
-        Properties { extends_backups: is_new, ..Properties::default() }
+        Properties {
+            needs_release: is_new.then_some(NeededRelease::BACKUP_SETTINGS),
+            ..Properties::default()
+        }
     }
 
     fn drills(&self, given: CheckInput<'_>, before: Option<&Drills>) -> Result<Option<Drills>, Refusal> {

@@ -5,7 +5,7 @@ use muster_core::{
     edit::Edit,
     model::{Cluster, Instance},
     names::NodeName,
-    ops::{Plan, Step, StepKind},
+    ops::{NeededRelease, Plan, Step, StepKind},
     params::{OnFailure, resolve},
     spec::GuestSpec,
 };
@@ -135,11 +135,11 @@ pub(super) async fn check_parameters(
     Ok(())
 }
 
-/// Refuses a feature of 0.3.0 while a master candidate runs an older release, which would misread its records.
+/// Refuses a feature while a master candidate runs an older release, which would misread its records.
 pub(crate) async fn check_candidates(
     handle: &ClusterHandle,
     cluster: &Cluster,
-    feature: &str,
+    NeededRelease { release: needed, feature }: NeededRelease,
 ) -> Result<(), Status> {
     for node in cluster.nodes.values().filter(|node| node.master_candidate && node.name != cluster.master) {
         if handle.nodes.state(&node.name).is_none() && !node.offline {
@@ -149,7 +149,7 @@ pub(crate) async fn check_candidates(
         // A master daemon that is down or reports nothing has the release of its node daemon.
         let release =
             state.as_ref().and_then(|it| muster_proto::convert::releases::daemon_releases(it, true).last());
-        if let Some((_, release)) = release.filter(|(_, it)| muster_host::is_older_release(it, "0.3.0")) {
+        if let Some((_, release)) = release.filter(|(_, it)| muster_host::is_older_release(it, needed)) {
             return Err(super::hosts::unavailable(
                 &node.name,
                 format!(

@@ -24,12 +24,8 @@ pub(crate) async fn admit(
 ) -> Result<AdmissionFacts, Status> {
     let handle = &term.handle;
     let Some(cluster) = handle.view.cluster() else { return Ok(AdmissionFacts::default()) };
-    if op.properties().confines {
-        protocol::check_candidates(handle, &cluster, "users or projects").await?;
-    } else if op.properties().adds_iso {
-        protocol::check_candidates(handle, &cluster, "ISO images").await?;
-    } else if op.properties().extends_backups {
-        protocol::check_candidates(handle, &cluster, "such backup settings or jobs").await?;
+    if let Some(needed) = op.properties().needs_release {
+        protocol::check_candidates(handle, &cluster, needed).await?;
     }
     inquiry::complete(term, &cluster, op).await?;
     let (cluster, known) = (handle.cluster()?, term.hosts());
