@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use muster_core::params::HvParams;
+use muster_core::{params::HvParams, status::InstanceStatus};
 use muster_proto::{
     convert::params::resolved,
     v1::{GroupInfo, InstanceInfo},
@@ -16,10 +16,17 @@ const VNC_BASE_PORT: u16 = 5900;
 
 /// Returns whether the guest runs; `None` while its node is unreachable or offline.
 pub fn is_running(instance: &InstanceInfo) -> Option<bool> {
-    match instance.status.as_str() {
-        "running" | "paused" | "ERROR_up" | "ERROR_wrongnode" => Some(true),
-        "ADMIN_down" | "ADMIN_offline" | "USER_down" | "ERROR_down" | "ERROR_crashed" => Some(false),
-        _ => None,
+    match InstanceStatus::parse(&instance.status)? {
+        InstanceStatus::Running
+        | InstanceStatus::Paused
+        | InstanceStatus::ErrorUp
+        | InstanceStatus::WrongNode => Some(true),
+        InstanceStatus::AdminDown
+        | InstanceStatus::AdminOffline
+        | InstanceStatus::UserDown
+        | InstanceStatus::ErrorDown
+        | InstanceStatus::Crashed => Some(false),
+        InstanceStatus::NodeDown | InstanceStatus::NodeOffline => None,
     }
 }
 

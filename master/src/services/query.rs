@@ -63,7 +63,7 @@ pub(super) fn instance_infos(
     let readiness = Readiness::new(&term.recovery, &term.watcher, &term.handle, cluster);
     let instances = instances.into_iter().map(|instance| {
         let mut info = convert::instance_info(cluster, instance);
-        info.status = running.status(cluster, instance).to_owned();
+        info.status = running.status(cluster, instance).to_string();
         fill_mirrors(&mut info, cluster, instance, running.mirrors(instance));
         let guest = running.state(instance);
         fill_sync_bytes(&mut info, guest);

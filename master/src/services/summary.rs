@@ -41,7 +41,7 @@ impl Summaries {
         let LeaderState { handle, watcher, .. } = &*self.0;
         let age = || handle.nodes.state(&instance.primary).map(|(_, age)| age).unwrap_or_default();
         v1::InstanceInfo {
-            status: guests.status(cluster, instance).to_owned(),
+            status: guests.status(cluster, instance).to_string(),
             degraded: degraded(cluster, instance, guests.mirrors(instance)),
             guest_state: guests.run_state(instance).into(),
             restart: watcher.restart_info(handle, cluster, instance).map(bounded_restart),

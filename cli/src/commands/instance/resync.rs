@@ -6,7 +6,7 @@ use std::{
 };
 
 use muster_client::{Master, Update, ask, require_release};
-use muster_core::{model::CopyState, names::InstanceName, ops::MirrorsSync};
+use muster_core::{model::CopyState, names::InstanceName, ops::MirrorsSync, status::InstanceStatus};
 use muster_proto::{
     progress::{Estimator, percent},
     v1::{
@@ -126,7 +126,10 @@ impl Resync {
             return Ok(None);
         }
         // The copy continues while the node daemon restarts.
-        if !matches!(status.as_str(), "running" | "paused" | "ERROR_nodedown") {
+        if !matches!(
+            InstanceStatus::parse(status),
+            Some(InstanceStatus::Running | InstanceStatus::Paused | InstanceStatus::NodeDown)
+        ) {
             return Err(format!(
                 "the resync of {name} stopped because its guest is not running (status {status})"
             ));

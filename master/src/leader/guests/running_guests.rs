@@ -6,7 +6,7 @@ use muster_core::{
     model::{Cluster, Instance},
     names::NodeName,
     spec::GuestSpec,
-    status::{ObservedGuest, ObservedInstance, status_of},
+    status::{InstanceStatus, ObservedGuest, ObservedInstance, status_of},
 };
 use muster_proto::{convert::decode_spec, v1};
 use uuid::Uuid;
@@ -131,8 +131,7 @@ impl RunningGuests {
         self.said(instance).iter().filter(here).map(|said| (&said.node, said.generation))
     }
 
-    /// The instance's status in a word.
-    pub(crate) fn status(&self, cluster: &Cluster, instance: &Instance) -> &'static str {
+    pub(crate) fn status(&self, cluster: &Cluster, instance: &Instance) -> InstanceStatus {
         let offline = cluster.nodes.get(&instance.primary).is_some_and(|node| node.offline);
         let on_primary = self.said(instance).iter().find(|said| said.node == instance.primary);
         let seen = ObservedInstance {

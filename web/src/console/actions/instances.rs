@@ -4,6 +4,7 @@ use muster_core::{
     disk_template::{DiskTemplate, Reach},
     ops::{self, Operation as _},
     params::{BeParams, HvParams},
+    status::InstanceStatus,
 };
 use muster_proto::{
     convert::params::resolved,
@@ -39,13 +40,17 @@ pub(crate) const FOR_SELECTIONS: &[&Action] =
 
 /// Lists the actions that an instance's status and disks allow.
 pub(crate) fn offered(instance: &v1::InstanceInfo) -> Vec<&'static Action> {
-    let (mut actions, is_reachable) = match instance.status.as_str() {
-        "running" | "paused" => (vec![&REBOOT, &SHUTDOWN, &MIGRATE], true),
-        "ERROR_up" => (vec![&SHUTDOWN], true),
-        "ADMIN_down" => (vec![&START, &REMOVE], true),
-        "ADMIN_offline" => (vec![&REMOVE], true),
-        "ERROR_down" | "USER_down" | "ERROR_crashed" => (vec![&START, &SHUTDOWN], true),
-        _ => (vec![&SHUTDOWN], false),
+    let (mut actions, is_reachable) = match InstanceStatus::parse(&instance.status) {
+        Some(InstanceStatus::Running | InstanceStatus::Paused) => (vec![&REBOOT, &SHUTDOWN, &MIGRATE], true),
+        Some(InstanceStatus::ErrorUp) => (vec![&SHUTDOWN], true),
+        Some(InstanceStatus::AdminDown) => (vec![&START, &REMOVE], true),
+        Some(InstanceStatus::AdminOffline) => (vec![&REMOVE], true),
+        Some(InstanceStatus::ErrorDown | InstanceStatus::UserDown | InstanceStatus::Crashed) => {
+            (vec![&START, &SHUTDOWN], true)
+        }
+        Some(InstanceStatus::WrongNode | InstanceStatus::NodeDown | InstanceStatus::NodeOffline) | None => {
+            (vec![&SHUTDOWN], false)
+        }
     };
     actions.extend(can_fail_over(instance).then_some(&FAILOVER));
     actions.extend(is_reachable.then_some(&MODIFY));

@@ -3,7 +3,10 @@
 use http::StatusCode;
 use maud::{Markup, html};
 use muster_client::words::text::size;
-use muster_core::params::{BeParams, HvParams, NicParams, Params};
+use muster_core::{
+    params::{BeParams, HvParams, NicParams, Params},
+    status::InstanceStatus,
+};
 use muster_proto::{
     convert::params::{resolved, settings},
     v1::{Parameter, ProjectInfo},
@@ -73,7 +76,7 @@ impl Subject {
 
     async fn load_instance(&mut self, visit: &PageRequest, name: &str) -> Result<(), Refusal> {
         let instance = visit.data.instance(name).await?;
-        self.is_offline = instance.status == "ERROR_nodeoffline";
+        self.is_offline = instance.status == InstanceStatus::NodeOffline.as_str();
         self.project = Some(instance.project.clone());
         self.show([("notes", Some(instance.notes.clone()))]);
         self.show([("memory", Some(size(instance.memory_mib))), ("vcpus", Some(instance.vcpus.to_string()))]);

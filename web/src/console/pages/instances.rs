@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use maud::{Markup, html};
 use muster_client::{fields, words::text::size};
+use muster_core::status::InstanceStatus;
 use muster_host::lock;
 use muster_proto::{
     transport::Role,
@@ -136,7 +137,7 @@ impl<'a> Row<'a> {
 fn passes(visit: &PageRequest, instance: &InstanceInfo) -> bool {
     let (node, tag) = (visit.value("node"), visit.value("tag"));
     let has_status = match visit.value("status") {
-        "running" => instance.status == "running",
+        "running" => instance.status == InstanceStatus::Running.as_str(),
         "stopped" => of_instance(instance).0 == Severity::Off,
         "problem" => matches!(of_instance(instance).0, Severity::Bad | Severity::Warning),
         other => other.is_empty(),

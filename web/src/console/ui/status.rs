@@ -2,39 +2,47 @@
 
 use maud::{Markup, html};
 use muster_client::{fields, words::text::size};
+use muster_core::status::InstanceStatus;
 use muster_proto::v1::{InstanceInfo, NodeInfo};
 
 use super::{Severity, badge, link, links, table};
 
 /// The state in words. What should be and what is are one matter where they agree.
 pub(crate) fn of_instance(instance: &InstanceInfo) -> (Severity, &'static str) {
-    match instance.status.as_str() {
-        "running" if instance.degraded => (Severity::Warning, "running, replica out of sync"),
-        "running" if fields::is_starved(instance) => (Severity::Warning, "running, starved of CPU"),
-        "paused" => match fields::io_error(instance) {
+    match InstanceStatus::parse(&instance.status) {
+        Some(InstanceStatus::Running) if instance.degraded => {
+            (Severity::Warning, "running, replica out of sync")
+        }
+        Some(InstanceStatus::Running) if fields::is_starved(instance) => {
+            (Severity::Warning, "running, starved of CPU")
+        }
+        Some(InstanceStatus::Paused) => match fields::io_error(instance) {
             Some(error) if error.no_space => (Severity::Bad, "paused, storage full"),
             Some(_) => (Severity::Bad, "paused, I/O error"),
             None => (Severity::Warning, "paused"),
         },
-        "ERROR_down" if fields::is_down_with_host(instance) => (Severity::Bad, "shut down with its host"),
-        status => of_keyword(status).unwrap_or((Severity::Warning, "unknown")),
+        Some(InstanceStatus::ErrorDown) if fields::is_down_with_host(instance) => {
+            (Severity::Bad, "shut down with its host")
+        }
+        Some(_) | None => of_keyword(&instance.status).unwrap_or((Severity::Warning, "unknown")),
     }
 }
 
 /// Translates a value of an instance's field `status`.
 pub(crate) fn of_keyword(status: &str) -> Option<(Severity, &'static str)> {
-    Some(match status {
-        "running" => (Severity::Good, "running"),
-        "ADMIN_down" => (Severity::Off, "shut down"),
-        "ADMIN_offline" => (Severity::Off, "marked offline"),
-        "USER_down" => (Severity::Warning, "shut down by the guest"),
-        "ERROR_crashed" => (Severity::Bad, "crashed"),
-        "ERROR_down" => (Severity::Bad, "down, should be running"),
-        "ERROR_up" => (Severity::Bad, "running, should be down"),
-        "ERROR_wrongnode" => (Severity::Bad, "running on the wrong node"),
-        "ERROR_nodedown" => (Severity::Bad, "node unreachable"),
-        "ERROR_nodeoffline" => (Severity::Bad, "node offline"),
-        _ => return None,
+    Some(match InstanceStatus::parse(status)? {
+        InstanceStatus::Running => (Severity::Good, "running"),
+        InstanceStatus::AdminDown => (Severity::Off, "shut down"),
+        InstanceStatus::AdminOffline => (Severity::Off, "marked offline"),
+        InstanceStatus::UserDown => (Severity::Warning, "shut down by the guest"),
+        InstanceStatus::Crashed => (Severity::Bad, "crashed"),
+        InstanceStatus::ErrorDown => (Severity::Bad, "down, should be running"),
+        InstanceStatus::ErrorUp => (Severity::Bad, "running, should be down"),
+        InstanceStatus::WrongNode => (Severity::Bad, "running on the wrong node"),
+        InstanceStatus::NodeDown => (Severity::Bad, "node unreachable"),
+        InstanceStatus::NodeOffline => (Severity::Bad, "node offline"),
+        // This keyword needs no translation.
+        InstanceStatus::Paused => return None,
     })
 }
 

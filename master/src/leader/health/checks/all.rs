@@ -5,6 +5,7 @@ use muster_core::{
     model::{Cluster, Instance, InstancesByNode},
     names::{InstanceName, NodeName},
     problems::Owner,
+    status::InstanceStatus,
     verify::{GuestCondition, VerifyCode},
 };
 use muster_host::wall_clock_ms;
@@ -69,17 +70,28 @@ pub(crate) fn check(
     findings
 }
 
-fn condition(instance: &Instance, status: &str, readiness: &Readiness<'_>) -> Option<GuestCondition> {
+fn condition(
+    instance: &Instance,
+    status: InstanceStatus,
+    readiness: &Readiness<'_>,
+) -> Option<GuestCondition> {
     let recovers = || readiness.info(instance).is_some_and(|it| it.obstacle.is_none());
     Some(match status {
-        "ERROR_down" | "ERROR_crashed" | "USER_down" => GuestCondition::Down,
-        "ERROR_up" => GuestCondition::Up,
-        "paused" => GuestCondition::Paused,
-        "ERROR_nodedown" | "ERROR_nodeoffline" if recovers() => GuestCondition::Recovering,
-        "ERROR_nodedown" => GuestCondition::NodeUnreachable,
-        "ERROR_nodeoffline" if instance.template.reach() == Reach::Primary => GuestCondition::DisksOffline,
-        "ERROR_nodeoffline" => GuestCondition::NodeOffline,
-        _ => return None,
+        InstanceStatus::ErrorDown | InstanceStatus::Crashed | InstanceStatus::UserDown => {
+            GuestCondition::Down
+        }
+        InstanceStatus::ErrorUp => GuestCondition::Up,
+        InstanceStatus::Paused => GuestCondition::Paused,
+        InstanceStatus::NodeDown | InstanceStatus::NodeOffline if recovers() => GuestCondition::Recovering,
+        InstanceStatus::NodeDown => GuestCondition::NodeUnreachable,
+        InstanceStatus::NodeOffline if instance.template.reach() == Reach::Primary => {
+            GuestCondition::DisksOffline
+        }
+        InstanceStatus::NodeOffline => GuestCondition::NodeOffline,
+        InstanceStatus::Running
+        | InstanceStatus::AdminDown
+        | InstanceStatus::AdminOffline
+        | InstanceStatus::WrongNode => return None,
     })
 }
 

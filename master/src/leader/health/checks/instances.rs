@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use muster_core::{
     model::{Cluster, Instance},
     problems::Key,
+    status::InstanceStatus,
     verify::VerifyCode,
 };
 use muster_proto::v1;
@@ -59,7 +60,7 @@ pub(super) fn instance_findings(
             findings.unchecked.extend(skipped.map(|code| Key::Instance(code, instance.uuid)));
             continue;
         }
-        if io_error.is_none() || running.status(cluster, instance) != "paused" {
+        if io_error.is_none() || running.status(cluster, instance) != InstanceStatus::Paused {
             status_findings(cluster, instance, running, restart.as_ref(), findings);
         }
         place_findings(instance, running, findings);
@@ -89,11 +90,13 @@ fn status_findings(
     let wanted = if instance.up { "up" } else { "down" };
     let text = || format!("status {status} on {}, but should be {wanted}", instance.primary);
     match status {
-        "running" | "ADMIN_down" | "ADMIN_offline" => {}
-        "ERROR_nodeoffline" if !instance.up => {}
+        InstanceStatus::Running | InstanceStatus::AdminDown | InstanceStatus::AdminOffline => {}
+        InstanceStatus::NodeOffline if !instance.up => {}
         // Somebody in the guest did that on purpose, or it goes on by itself.
-        "USER_down" | "paused" => findings.warning("instance", name, VerifyCode::InstanceState, text()),
-        "ERROR_down" | "ERROR_crashed" => {
+        InstanceStatus::UserDown | InstanceStatus::Paused => {
+            findings.warning("instance", name, VerifyCode::InstanceState, text())
+        }
+        InstanceStatus::ErrorDown | InstanceStatus::Crashed => {
             let with_host = running.run_state(instance) == v1::RunState::HostShutdown;
             let cause = with_host
                 .then(|| "it was shut down with its host".to_owned())
@@ -107,6 +110,9 @@ fn status_findings(
                 format!("{}{cause}; {outlook}", text()),
             );
         }
-        _ => findings.error("instance", name, VerifyCode::InstanceState, text()),
+        InstanceStatus::ErrorUp
+        | InstanceStatus::WrongNode
+        | InstanceStatus::NodeDown
+        | InstanceStatus::NodeOffline => findings.error("instance", name, VerifyCode::InstanceState, text()),
     }
 }

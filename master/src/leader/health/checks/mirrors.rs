@@ -209,7 +209,7 @@ mod tests {
             let guests = guests([("node2", here), ("node3", guest(mail, generation, state))]);
             let mut findings = Findings::default();
             place_findings(mail, &guests, &mut findings);
-            (guests.status(&cluster, mail), texts(&findings))
+            (guests.status(&cluster, mail).as_str(), texts(&findings))
         };
         let text = |generation| {
             let words = "but its primary is node2 (generation 4)";

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use muster_core::model::Cluster;
+use muster_core::{model::Cluster, status::InstanceStatus};
 use muster_host::{lock, tasks};
 use tokio::{
     task::block_in_place,
@@ -74,7 +74,7 @@ fn changes(
     for instance in cluster.instances.values() {
         let (status, name, node) =
             (running.status(cluster, instance), instance.name.as_str(), &instance.primary);
-        let current = (status, name, node.as_str(), instance.project);
+        let current = (status.as_str(), name, node.as_str(), instance.project);
         if known
             .get(&instance.uuid)
             .is_some_and(|it| (&*it.status, &*it.name, &*it.node, it.project) == current)
@@ -82,18 +82,24 @@ fn changes(
             continue;
         }
         let (is_in_flux, wait) = match status {
-            "running" | "ADMIN_down" | "ADMIN_offline" | "ERROR_crashed" | "ERROR_nodeoffline" => {
-                (false, Duration::ZERO)
-            }
+            InstanceStatus::Running
+            | InstanceStatus::AdminDown
+            | InstanceStatus::AdminOffline
+            | InstanceStatus::Crashed
+            | InstanceStatus::NodeOffline => (false, Duration::ZERO),
             // A new master has not tried every node yet.
-            "ERROR_nodedown" => (nodes.not_reached(node).is_none(), CONFIRM),
-            _ => (busy.has_instance(instance), CONFIRM),
+            InstanceStatus::NodeDown => (nodes.not_reached(node).is_none(), CONFIRM),
+            InstanceStatus::Paused
+            | InstanceStatus::UserDown
+            | InstanceStatus::ErrorUp
+            | InstanceStatus::ErrorDown
+            | InstanceStatus::WrongNode => (busy.has_instance(instance), CONFIRM),
         };
         let since = before.get(&instance.uuid).copied().filter(|_| !is_in_flux).unwrap_or(now);
         if now - since < wait {
             unconfirmed.insert(instance.uuid, since);
         } else {
-            let (name, node, status) = (name.to_owned(), node.to_string(), status.to_owned());
+            let (name, node, status) = (name.to_owned(), node.to_string(), status.to_string());
             changes.push((instance.uuid, GuestStatus { name, project: instance.project, node, status }));
         }
     }

@@ -52,7 +52,7 @@ pub(crate) fn snapshot(term: &LeaderState, cluster: &Cluster) -> Snapshot {
     polled_pools(&term.host_facts, cluster, &away, &mut findings);
     let (mut capacity, mut instances) = (capacity(term, cluster, &away), BTreeMap::new());
     for instance in cluster.instances.values() {
-        *instances.entry((instance.project, running.status(cluster, instance))).or_default() += 1;
+        *instances.entry((instance.project, running.status(cluster, instance).as_str())).or_default() += 1;
         if instance.up && !away.contains(&instance.primary) {
             capacity.vcpus += u64::from(cluster.be_of(instance).vcpus.0);
         }
