@@ -37,34 +37,53 @@ impl Engine {
         let Call::Master(MasterCall::CopyImage { to: CopyEndpoint::Disk { disk }, .. }) = call else {
             return;
         };
-        let instances = self.cluster.iter().flat_map(|cluster| cluster.instances.values());
-        let owners = instances.filter(|it| it.replicas().any(|replica| replica.volume == *disk));
-        self.replicas_lost(owners.map(|it| ReplicaLoss::new(it, disk.name, CopyState::Stale)).collect());
+        let Some(cluster) = &self.cluster else { return };
+        let mut losses = Vec::new();
+        for instance in cluster.instances.values() {
+            if instance.replicas().any(|replica| replica.volume == *disk) {
+                losses.push(ReplicaLoss::new(instance, disk.name, CopyState::Stale));
+            }
+        }
+        self.replicas_lost(losses);
     }
 
     pub(super) fn replicas_lost(&mut self, losses: Vec<ReplicaLoss>) {
         let Some(cluster) = self.cluster.clone() else { return };
         let mut edits = Vec::new();
         for ReplicaLoss { instance, serial, replica, state } in losses {
-            let Some(instance) = cluster.instances.get(&instance).filter(|it| it.serial == serial) else {
-                continue;
-            };
-            if !instance.replicas().any(|it| it.volume.name == replica && it.state < state) {
+            let Some(instance) = cluster.instances.get(&instance) else { continue };
+            // A job has committed since the observation, and may have repaired the replica.
+            if instance.serial != serial {
                 continue;
             }
-            let edit = |name: &InstanceName| Edit::ReplicaLost { instance: name.clone(), replica, state };
+            let is_worse = instance.replicas().any(|it| it.volume.name == replica && it.state < state);
+            if !is_worse {
+                continue;
+            }
             // A running job was planned with the old state, and would commit it again.
-            let uncommitted = self.jobs.values().filter(|job| job.stage().is_some() && !job.committed);
-            let writers = uncommitted
-                .filter_map(|job| Some((job.id(), edit(written_as(&job.prepared()?.plan, instance)?))));
-            for (id, edit) in writers.collect::<Vec<_>>() {
-                self.job_mut(id).extra_edits.push(edit);
+            for (job, name) in self.uncommitted_writers(instance) {
+                self.job_mut(job).extra_edits.push(Edit::ReplicaLost { instance: name, replica, state });
             }
-            edits.push(edit(&instance.name));
+            edits.push(Edit::ReplicaLost { instance: instance.name.clone(), replica, state });
         }
         if !edits.is_empty() {
             self.apply(edits);
         }
+    }
+
+    /// Lists the running jobs that will commit the states of an instance's replicas, each with its name for the instance.
+    fn uncommitted_writers(&self, instance: &Instance) -> Vec<(u64, InstanceName)> {
+        let mut writers = Vec::new();
+        for job in self.jobs.values() {
+            if job.stage().is_none() || job.committed {
+                continue;
+            }
+            let Some(prepared) = job.prepared() else { continue };
+            if let Some(name) = written_as(&prepared.plan, instance) {
+                writers.push((job.id(), name.clone()));
+            }
+        }
+        writers
     }
 }
 
@@ -93,13 +112,18 @@ impl Job {
 
 /// Returns the name under which a plan commits the states of an instance's replicas, if it does.
 fn written_as<'a>(plan: &'a Plan, of: &Instance) -> Option<&'a InstanceName> {
-    plan.edits.iter().find_map(|edit| {
-        if let Edit::InstancePut { instance } = edit {
-            (instance.uuid == of.uuid).then_some(&instance.name)
-        } else if let Edit::CopiesSettle { instance, .. } = edit {
-            (*instance == of.name).then_some(instance)
-        } else {
-            None
+    for edit in &plan.edits {
+        // A rename puts the instance under its new name.
+        if let Edit::InstancePut { instance } = edit
+            && instance.uuid == of.uuid
+        {
+            return Some(&instance.name);
         }
-    })
+        if let Edit::CopiesSettle { instance, .. } = edit
+            && *instance == of.name
+        {
+            return Some(instance);
+        }
+    }
+    None
 }
