@@ -5,7 +5,8 @@ use super::InstanceFailover;
 use crate::{
     calls::{Call, HostCall, MirrorCall, NodeCall},
     edit::Edit,
-    model::Instance,
+    model::{Cluster, Instance},
+    names::NodeName,
     ops::{
         CheckInput, Condition, Plan, Refusal, ReplicaSource,
         common::{
@@ -37,7 +38,8 @@ pub(crate) fn check(
     given: CheckInput<'_>,
     instance: &Instance,
 ) -> Result<Condition, Refusal> {
-    let (cluster, primary) = (given.cluster, &instance.primary);
+    let cluster = given.cluster;
+    let primary = &instance.primary;
     if op.fenced || op.ignore_consistency {
         return Err(Refusal::invalid(
             "an automatic recovery takes neither fenced nor ignore_consistency".to_owned(),
@@ -53,20 +55,26 @@ pub(crate) fn check(
     recovery::check_proof(cluster, instance).map_err(Refusal::wrong_state)?;
     recovery::check_rate(instance, given.context.now_ms).map_err(Refusal::wrong_state)?;
     // A failed move may have left a guest on its target. The plan stops it there if that node is online.
-    let targets = given
-        .undone
-        .iter()
-        .filter(|undo| plan_parts::guest_start(cluster, instance, false).unsafe_after(undo));
-    let hosts = targets.filter_map(Call::node).chain(instance.needs_node_fence().then_some(primary));
-    if let Some(node) =
-        hosts.filter_map(|name| cluster.nodes.get(name)).find(|it| it.offline && !it.is_fenced())
-    {
-        return Err(Refusal::wrong_state(format!(
-            "its guest may still run on {}, which is not fenced",
-            node.name
-        )));
+    for undo in given.undone {
+        if let Some(target) = undo.node()
+            && plan_parts::guest_start(cluster, instance, false).unsafe_after(undo)
+        {
+            refuse_unfenced(cluster, target)?;
+        }
+    }
+    if instance.needs_node_fence() {
+        refuse_unfenced(cluster, primary)?;
     }
     Ok(Condition::StillLost { node: primary.clone(), since_ms })
+}
+
+/// Refuses if a guest on this node can neither be stopped nor is known to be dead.
+fn refuse_unfenced(cluster: &Cluster, name: &NodeName) -> Result<(), Refusal> {
+    let Some(node) = cluster.nodes.get(name) else { return Ok(()) };
+    if node.offline && !node.is_fenced() {
+        return Err(Refusal::wrong_state(format!("its guest may still run on {name}, which is not fenced")));
+    }
+    Ok(())
 }
 
 /// Adds the proof, the edit and the start. `promoted` are the replicas that become the disks.

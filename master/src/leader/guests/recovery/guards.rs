@@ -19,19 +19,23 @@ const PASS_GAP: Duration = Duration::from_millis(50);
 
 /// Handles guards until the daemon stops.
 pub(crate) async fn run_guards(handle: ClusterHandle) {
-    let (mut changes, mut settled) = (handle.nodes.guest_changes(), None);
+    let mut changes = handle.nodes.guest_changes();
+    // The serial of the configuration and the count of reports, if nothing was due for them.
+    let mut settled = None;
     loop {
         tasks::pass();
-        let (count, began) = (*changes.borrow_and_update(), Instant::now());
-        if let Some(cluster) = handle.view.cluster().filter(|it| settled != Some((it.serial, count))) {
+        let report_count = *changes.borrow_and_update();
+        let began = Instant::now();
+        if let Some(cluster) = handle.view.cluster()
+            && settled != Some((cluster.serial, report_count))
+        {
             let inputs = due(&handle, &cluster);
-            settled = inputs.is_empty().then_some((cluster.serial, count));
-            // A request that cannot be answered would only fill the log, or the driver's queue.
-            let can_answer = |node: &NodeName| {
-                handle.nodes.not_reached(node).is_none() && (handle.no_majority)().is_none()
-            };
-            for (node, reports) in inputs.into_iter().filter(|(node, _)| can_answer(node)) {
-                handle.answer(Input::Guards(node, reports)).await;
+            settled = if inputs.is_empty() { Some((cluster.serial, report_count)) } else { None };
+            for (node, reports) in inputs {
+                // A request that cannot be answered would only fill the log, or the driver's queue.
+                if handle.nodes.not_reached(&node).is_none() && (handle.no_majority)().is_none() {
+                    handle.answer(Input::Guards(node, reports)).await;
+                }
             }
         }
         sleep((began.elapsed() * 4).clamp(PASS_GAP, PERIOD)).await;
@@ -41,19 +45,33 @@ pub(crate) async fn run_guards(handle: ClusterHandle) {
 
 /// Returns the reports on which the engine will act.
 fn due(handle: &ClusterHandle, cluster: &Cluster) -> Vec<(NodeName, Vec<GuardReport>)> {
-    let states = cluster.nodes.keys().filter_map(|node| Some((node, handle.nodes.state(node)?.0)));
-    let states: Vec<_> = states.filter(|(_, state)| !state.guards.is_empty()).collect();
+    let mut states = Vec::new();
+    for node in cluster.nodes.keys() {
+        if let Some((state, _age)) = handle.nodes.state(node)
+            && !state.guards.is_empty()
+        {
+            states.push((node, state));
+        }
+    }
+    // Most clusters have no guards, and need no index of their instances.
     if states.is_empty() {
         return Vec::new();
     }
     let instances: HashMap<_, _> =
         cluster.instances.values().map(|instance| (instance.uuid, instance)).collect();
-    let inputs = states.into_iter().filter_map(|(node, state)| {
-        let reports = state.guards.iter().filter_map(|wire| GuardReport::try_from(wire).ok());
-        let is_due =
-            |it: &GuardReport| it.action(cluster, instances.get(&it.instance).copied(), node).is_some();
-        let reports: Vec<_> = reports.filter(is_due).collect();
-        (!reports.is_empty()).then(|| (node.clone(), reports))
-    });
-    inputs.collect()
+    let mut inputs = Vec::new();
+    for (node, state) in states {
+        let mut reports = Vec::new();
+        for wire in &state.guards {
+            let Ok(report) = GuardReport::try_from(wire) else { continue };
+            let instance = instances.get(&report.instance).copied();
+            if report.action(cluster, instance, node).is_some() {
+                reports.push(report);
+            }
+        }
+        if !reports.is_empty() {
+            inputs.push((node.clone(), reports));
+        }
+    }
+    inputs
 }

@@ -1,4 +1,8 @@
 //! Chooses the jobs of automatic recovery, and says what everything else waits for. Pure: the time is an input.
+//!
+//! A node is *watched* if it is the primary of an instance that wants recovery. It is a *suspect* while it is silent, and
+//! *lost* once a job has recorded that. Its instances then fail over, and after a while its replicas are rebuilt elsewhere.
+//! A lost node that answers again is on *probation*, and stays drained.
 
 use std::{
     cmp::Reverse,
@@ -62,55 +66,66 @@ pub struct Waits {
     pub instances: BTreeMap<InstanceName, String>,
 }
 
-/// An operation's ID and target.
-type Task = (&'static str, String);
+/// An operation's ID and target. They are the same in each attempt at one step of a recovery.
+type StepKey = (&'static str, String);
 
-fn task(op: &Op) -> Task {
+fn step_key(op: &Op) -> StepKey {
     (op.row().op_id, op.target())
+}
+
+/// The last job of a step, and the pause before the next one.
+#[derive(Debug, Clone, Copy)]
+struct Attempt {
+    job: u64,
+    backoff: Backoff,
 }
 
 /// The memory of one master's recovery.
 #[derive(Debug, Default)]
 pub struct Planner {
     pub silences: Silences,
-    /// The last job of each task that is still needed.
-    attempts: BTreeMap<Task, (u64, Backoff)>,
-    /// The primaries of the instances that want recovery, and the serial of that configuration.
-    watched: (BTreeSet<NodeName>, Option<u64>),
+    /// The last attempt at each step that is still needed.
+    attempts: BTreeMap<StepKey, Attempt>,
+    watched: BTreeSet<NodeName>,
+    /// The serial of the configuration from which `watched` was derived.
+    watched_serial: Option<u64>,
 }
 
 impl Planner {
     /// Makes one pass. While all nodes answer, it looks at the instances only after a commit.
     pub fn plan(&mut self, given: &Situation<'_>) -> (Vec<Action>, Waits) {
         let Situation { cluster, now, .. } = *given;
-        if self.watched.1 != Some(cluster.serial) {
-            let primaries =
-                cluster.instances.values().filter(|it| is_covered(cluster, it)).map(|it| &it.primary);
-            self.watched =
-                (BTreeSet::from_iter(primaries).into_iter().cloned().collect(), Some(cluster.serial));
+        if self.watched_serial != Some(cluster.serial) {
+            let covered = cluster.instances.values().filter(|instance| is_covered(cluster, instance));
+            let primaries = BTreeSet::from_iter(covered.map(|instance| &instance.primary));
+            self.watched = primaries.into_iter().cloned().collect();
+            self.watched_serial = Some(cluster.serial);
         }
-        self.silences.track(cluster, &self.watched.0, now);
-        let (actions, waits, needed) = Default::default();
-        let recoveries = given
-            .jobs
-            .iter()
-            .filter(|job| job.submission.op.is_recovery() && !given.queue_rules.is_held(job))
-            .count();
-        let mut pass = Pass { given, planner: self, actions, waits, needed, recoveries };
+        self.silences.track(cluster, &self.watched, now);
+        let is_active_recovery =
+            |job: &Job| job.submission.op.is_recovery() && !given.queue_rules.is_held(job);
+        let mut pass = Pass {
+            given,
+            planner: self,
+            actions: Vec::new(),
+            waits: Waits::default(),
+            needed: BTreeSet::new(),
+            recoveries: given.jobs.iter().filter(|job| is_active_recovery(job)).count(),
+        };
         for node in cluster.nodes.values() {
             if let Some(text) = pass.node(node) {
                 pass.waits.nodes.insert(node.name.clone(), text);
             }
         }
         let Pass { actions, waits, needed, .. } = pass;
-        self.attempts.retain(|task, _| needed.contains(task));
+        self.attempts.retain(|step, _| needed.contains(step));
         (actions, waits)
     }
 
     /// Notes the job of an [`Action::Submit`].
     pub fn submitted(&mut self, op: &Op, job: u64, now: Instant) {
-        let before = self.attempts.get(&task(op)).map(|(_, backoff)| *backoff);
-        self.attempts.insert(task(op), (job, Backoff::after(RETRIES, before, now)));
+        let before = self.attempts.get(&step_key(op)).map(|attempt| attempt.backoff);
+        self.attempts.insert(step_key(op), Attempt { job, backoff: Backoff::after(RETRIES, before, now) });
     }
 }
 
@@ -157,14 +172,16 @@ struct Pass<'a> {
     planner: &'a mut Planner,
     actions: Vec<Action>,
     waits: Waits,
-    needed: BTreeSet<Task>,
+    needed: BTreeSet<StepKey>,
+    /// The recovery jobs that are unfinished, or that this pass submits.
     recoveries: usize,
 }
 
 impl<'a> Pass<'a> {
     /// Plans for a node, and describes it unless it is in order.
     fn node(&mut self, node: &Node) -> Option<String> {
-        let (name, now) = (&node.name, self.given.now);
+        let name = &node.name;
+        let now = self.given.now;
         let answers_for = self.planner.silences.answers_for(name, now);
         let rejoin = |ends_probation| NodeRejoin { name: name.clone(), ends_probation }.into();
         if node.lost_since_ms().is_some() {
@@ -176,11 +193,11 @@ impl<'a> Pass<'a> {
                 None => self.lost(node),
             });
         }
-        if self.planner.silences.is_suspect(name, now) && self.planner.watched.0.contains(name) {
+        if self.planner.silences.is_suspect(name, now) && self.planner.watched.contains(name) {
             return Some(self.suspect(name));
         }
         if let Some(state) = exemption(node)
-            && self.planner.watched.0.contains(name)
+            && self.planner.watched.contains(name)
             && !node.offline
             && (self.given.is_unreachable)(name)
         {
@@ -230,68 +247,84 @@ impl<'a> Pass<'a> {
     }
 
     fn lost(&mut self, node: &Node) -> String {
-        let (&Situation { cluster, jobs, now, wall_ms, .. }, name) = (self.given, &node.name);
-        let is_blocked = |job: &&&Job| job.is_blocked_on(name);
-        self.actions.extend(jobs.iter().filter(is_blocked).map(|job| Action::GiveUp(job.id())));
+        let name = &node.name;
+        for job in self.given.jobs {
+            if job.is_blocked_on(name) {
+                self.actions.push(Action::GiveUp(job.id()));
+            }
+        }
         let instances = self.instances(name);
-        let fence = self.fence(node, instances.iter().any(|it| it.needs_node_fence()));
+        let needs_fence = instances.iter().any(|instance| instance.needs_node_fence());
+        let pending_fence = self.fence(node, needs_fence);
         for instance in instances {
-            let unfenced = fence.as_ref().filter(|_| instance.needs_node_fence());
-            let wait = recovery::check_proof(cluster, instance)
-                .and(recovery::check_rate(instance, wall_ms))
-                .err()
-                .or_else(|| self.hold())
-                .or_else(|| unfenced.map(|state| format!("{name} must be fenced first; {state}")))
-                .or_else(|| {
-                    (self.recoveries >= RECOVERIES_AT_ONCE)
-                        .then(|| "other instances are recovered first".to_owned())
-                })
-                .or_else(|| {
-                    (self.given.running_on)(instance)
-                        .map(|other| format!("{other} reports the guest as running"))
-                });
+            let wait = self.failover_obstacle(instance, pending_fence.as_deref());
             let (op, reason) = failover_job(instance);
             let state = self.want(op, reason, wait);
             self.waits.instances.insert(instance.name.clone(), state);
         }
-        if self.planner.silences.silent_for(name, now) >= REBOOT_WAIT {
+        // Until then the host may only be rebooting, and a resync is cheaper than new replicas.
+        if self.planner.silences.silent_for(name, self.given.now) >= REBOOT_WAIT {
             self.rebuild(name);
         }
-        match fence {
+        match pending_fence {
             Some(state) => format!("is lost and not fenced; {state}"),
             None if node.is_fenced() => "is lost and fenced; it rejoins when it answers".to_owned(),
             None => "is lost; it rejoins when it answers".to_owned(),
         }
     }
 
+    /// Returns the first reason why an instance must not leave its lost primary now.
+    fn failover_obstacle(&self, instance: &Instance, pending_fence: Option<&str>) -> Option<String> {
+        if let Err(why) = recovery::check_proof(self.given.cluster, instance) {
+            return Some(why);
+        }
+        if let Err(why) = recovery::check_rate(instance, self.given.wall_ms) {
+            return Some(why);
+        }
+        if let Some(why) = self.hold() {
+            return Some(why);
+        }
+        // Nothing else keeps the old guest from writing to its shared disks.
+        if let Some(state) = pending_fence
+            && instance.needs_node_fence()
+        {
+            return Some(format!("{} must be fenced first; {state}", instance.primary));
+        }
+        if self.recoveries >= RECOVERIES_AT_ONCE {
+            return Some("other instances are recovered first".to_owned());
+        }
+        if let Some(other) = (self.given.running_on)(instance) {
+            return Some(format!("{other} reports the guest as running"));
+        }
+        None
+    }
+
     /// Fences a lost node: once, or until it works if an instance depends on it. Returns the state until then.
     fn fence(&mut self, node: &Node, is_required: bool) -> Option<String> {
-        self.given.cluster.fence_command.as_ref().filter(|_| !node.is_fenced())?;
+        if self.given.cluster.fence_command.is_none() || node.is_fenced() {
+            return None;
+        }
         let (op, reason) = fence_job(&node.name);
-        let is_spent = !is_required && self.planner.attempts.contains_key(&task(&op));
-        let wait = self.hold().or_else(|| is_spent.then(|| "no instance needs the fence".to_owned()));
+        let was_tried = self.planner.attempts.contains_key(&step_key(&op));
+        let mut wait = self.hold();
+        if wait.is_none() && was_tried && !is_required {
+            wait = Some("no instance needs the fence".to_owned());
+        }
         Some(self.want(op, reason, wait))
     }
 
     /// Moves the replicas of a node that stays away.
     fn rebuild(&mut self, lost: &NodeName) {
-        let Situation { cluster, jobs, .. } = *self.given;
-        let is_due = |it: &&Instance| cluster.wants_recovery(it) && !cluster.nodes[&it.primary].offline;
-        for instance in cluster.secondaries_on(lost).filter(is_due) {
-            let new = self
-                .actions
-                .iter()
-                .filter_map(|it| if let Action::Submit { op, .. } = it { Some(&**op) } else { None });
-            let is_neighbour = |op: &&Op| {
-                let Op::DisksReplace(op) = op else { return false };
-                cluster.instances.get(&op.instance).is_some_and(|other| other.primary == instance.primary)
-            };
-            let active =
-                jobs.iter().filter(|job| occupies(job, |_| true) && !self.given.queue_rules.is_held(job));
-            let running = active.map(|job| &job.submission.op).chain(new).filter(is_neighbour).count();
-            let wait = self.hold().or_else(|| {
-                (running >= REBUILDS_PER_NODE_MAX).then(|| "other instances go first".to_owned())
-            });
+        let cluster = self.given.cluster;
+        for instance in cluster.secondaries_on(lost) {
+            // New replicas are copied from the primary.
+            if !cluster.wants_recovery(instance) || cluster.nodes[&instance.primary].offline {
+                continue;
+            }
+            let mut wait = self.hold();
+            if wait.is_none() && self.rebuilds_from(&instance.primary) >= REBUILDS_PER_NODE_MAX {
+                wait = Some("other instances go first".to_owned());
+            }
             let op = DisksReplace {
                 instance: instance.name.clone(),
                 new_secondary: None,
@@ -305,6 +338,29 @@ impl<'a> Pass<'a> {
                 .entry(instance.name.clone())
                 .or_insert(format!("it needs new replicas; {state}"));
         }
+    }
+
+    /// Counts the replacements of disks that read from a node: the active ones, and those that this pass submits.
+    fn rebuilds_from(&self, primary: &NodeName) -> usize {
+        let reads_from_primary = |op: &Op| {
+            let Op::DisksReplace(op) = op else { return false };
+            self.given.cluster.instances.get(&op.instance).is_some_and(|it| it.primary == *primary)
+        };
+        let mut count = 0;
+        for job in self.given.jobs {
+            let is_active = occupies(job, |_| true) && !self.given.queue_rules.is_held(job);
+            if is_active && reads_from_primary(&job.submission.op) {
+                count += 1;
+            }
+        }
+        for action in &self.actions {
+            if let Action::Submit { op, .. } = action
+                && reads_from_primary(op)
+            {
+                count += 1;
+            }
+        }
+        count
     }
 
     /// Describes an unfinished job, with what it waits for.
@@ -325,32 +381,32 @@ impl<'a> Pass<'a> {
 
     /// Submits a job unless it has a reason to `wait`, exists already, or has just failed. Returns its state.
     fn want(&mut self, op: Op, reason: String, wait: Option<String>) -> String {
-        let own = task(&op);
-        let last = self.planner.attempts.get(&own).copied();
-        let existing = self
-            .given
-            .jobs
-            .iter()
-            .filter(|it| occupies(it, |_| true))
-            .find(|it| it.submission.op.row().op_id == own.0 && task(&it.submission.op) == own);
-        self.needed.insert(own);
+        let step = step_key(&op);
+        let last = self.planner.attempts.get(&step).copied();
+        let existing = self.given.jobs.iter().find(|job| {
+            // The ID is compared first, because that is cheaper than the target.
+            let other = &job.submission.op;
+            occupies(job, |_| true) && other.row().op_id == step.0 && step_key(other) == step
+        });
+        self.needed.insert(step);
         let wait = wait.or_else(|| self.given.queue_rules.obstacle(urgent(op.clone(), reason.clone())));
-        let state = match (existing, wait) {
-            (Some(job), _) => self.progress(job),
-            (None, Some(wait)) => wait,
-            (None, None) if last.is_some_and(|(_, backoff)| !backoff.is_over(self.given.now)) => {
-                "it will be tried again".to_owned()
-            }
-            (None, None) => {
-                self.recoveries += usize::from(op.is_recovery());
-                let state = format!("the {} is being submitted", op.title());
-                self.actions.push(Action::Submit { op: Box::new(op), reason });
-                state
-            }
+        let state = if let Some(job) = existing {
+            self.progress(job)
+        } else if let Some(wait) = wait {
+            wait
+        } else if last.is_some_and(|attempt| !attempt.backoff.is_over(self.given.now)) {
+            "it will be tried again".to_owned()
+        } else {
+            self.recoveries += usize::from(op.is_recovery());
+            let state = format!("the {} is being submitted", op.title());
+            self.actions.push(Action::Submit { op: Box::new(op), reason });
+            state
         };
-        match last.and_then(|(job, _)| Some((job, (self.given.error_of)(job)?))) {
-            Some((job, error)) => format!("{state}; job {job} failed: {error}"),
-            None => state,
+        if let Some(Attempt { job, .. }) = last
+            && let Some(error) = (self.given.error_of)(job)
+        {
+            return format!("{state}; job {job} failed: {error}");
         }
+        state
     }
 }

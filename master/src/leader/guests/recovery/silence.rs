@@ -1,4 +1,7 @@
 //! Decides when a silent node may be declared lost. Pure: the time is an input.
+//!
+//! *Witnesses* are other nodes that look for a sign of life of a suspect. The *brakes* delay a recovery while the silence
+//! may have another cause than a dead host, such as a failure of the network or a reboot.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -102,8 +105,10 @@ impl Silences {
     /// Starts the observation anew, after a time in which there was no master or this one could not observe.
     pub fn resume(&mut self, cluster: &Cluster, gap: Duration) {
         self.tracks.clear();
-        for name in cluster.nodes.keys().filter(|_| gap > OUTAGE_LIMIT) {
-            self.excuses.entry(name.clone()).or_insert(Excuse::Outage);
+        if gap > OUTAGE_LIMIT {
+            for name in cluster.nodes.keys() {
+                self.excuses.entry(name.clone()).or_insert(Excuse::Outage);
+            }
         }
     }
 
@@ -113,11 +118,15 @@ impl Silences {
         let has_returned = now - track.heard >= SUSPECT_AFTER;
         if has_returned {
             self.last_return = Some(now);
+            track.answers_since = None;
         }
-        let answers_since = track.answers_since.filter(|_| !has_returned).or(Some(now));
-        *track = Track { heard: now, answers_since, asked: None, testimony: None };
-        self.excuses.remove(node);
-        self.excuses.extend(is_stopping.then(|| (node.clone(), Excuse::Shutdown)));
+        let answers_since = track.answers_since.unwrap_or(now);
+        *track = Track { heard: now, answers_since: Some(answers_since), asked: None, testimony: None };
+        if is_stopping {
+            self.excuses.insert(node.clone(), Excuse::Shutdown);
+        } else {
+            self.excuses.remove(node);
+        }
     }
 
     /// Notes the answer to a question that was asked at that time.
@@ -175,14 +184,23 @@ impl Silences {
         }
     }
 
+    /// Counts the nodes whose silence is unexplained.
+    fn count_silent(&self, cluster: &Cluster, now: Instant) -> usize {
+        let mut count = 0;
+        for (name, track) in &self.tracks {
+            let silence = now - track.heard;
+            // An earlier loss must not hold up every later recovery.
+            let is_settled = cluster.nodes[name].offline && silence >= REBOOT_WAIT;
+            let is_alive = matches!(track.testimony, Some((_, Testimony::Alive(_))));
+            if silence >= COUNTED_AFTER && !is_settled && !is_alive {
+                count += 1;
+            }
+        }
+        count
+    }
+
     fn check_brakes(&self, cluster: &Cluster, node: &NodeName, now: Instant) -> Result<(), String> {
-        let counts = |(name, track): &(&NodeName, &Track)| {
-            let is_settled = cluster.nodes[*name].offline && now - track.heard >= REBOOT_WAIT;
-            now - track.heard >= COUNTED_AFTER
-                && !is_settled
-                && !matches!(track.testimony, Some((_, Testimony::Alive(_))))
-        };
-        let silent = self.tracks.iter().filter(counts).count();
+        let silent = self.count_silent(cluster, now);
         let all = cluster.nodes.values().filter(|node| is_observed(node)).count();
         if silent > 1 && silent * 3 > all {
             return Err(format!("{silent} of {all} nodes are silent, so recovery waits for an operator"));
@@ -193,7 +211,11 @@ impl Silences {
             None if silent > 1 => (SEVERAL_WAIT, "several nodes are silent"),
             None => return Ok(()),
         };
-        let waited = self.silent_for(node, now).min(self.last_return.map_or(Duration::MAX, |at| now - at));
+        // The wait starts anew whenever another node returns, because this one may be next.
+        let mut waited = self.silent_for(node, now);
+        if let Some(returned) = self.last_return {
+            waited = waited.min(now - returned);
+        }
         match millis(wait.saturating_sub(waited)) {
             0 => Ok(()),
             rest_ms => {
