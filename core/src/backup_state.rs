@@ -66,11 +66,17 @@ impl State {
 /// A blank or damaged backup takes the place of no sound one. It ages like any other, so its kind does not pile up.
 pub fn expired(backups: &[(u64, State)], retention: Retention, zone: &TimeZone) -> BTreeSet<usize> {
     let mut expired = BTreeSet::from_iter(0..backups.len());
+    // The retention is applied to each group by itself, and a backup stays if any group keeps it.
     let groups: [&[State]; 3] = [&[State::Sound], &[State::Sound, State::PartlyBlank], &State::ALL];
-    for states in groups {
-        let positions =
-            Vec::from_iter((0..backups.len()).filter(|index| states.contains(&backups[*index].1)));
-        let times = Vec::from_iter(positions.iter().map(|index| backups[*index].0));
+    for group in groups {
+        let mut positions = Vec::new();
+        let mut times = Vec::new();
+        for (position, (time_ms, state)) in backups.iter().enumerate() {
+            if group.contains(state) {
+                positions.push(position);
+                times.push(*time_ms);
+            }
+        }
         for kept in retention.kept(&times, zone) {
             expired.remove(&positions[kept]);
         }

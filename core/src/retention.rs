@@ -24,17 +24,35 @@ impl Retention {
     /// Returns the positions of the generations to keep, given their times from the newest.
     pub fn kept(self, times_ms: &[u64], zone: &TimeZone) -> BTreeSet<usize> {
         let day = |ms| zone.local_ms(ms) / DAY_MS;
-        let mut kept = BTreeSet::from_iter((0..times_ms.len()).zip(0..self.last.max(1)).map(|it| it.0));
-        let mut keep = |count: u32, period: &dyn Fn(u64) -> u64| {
-            let mut seen = BTreeSet::new();
-            let firsts = (0..times_ms.len()).filter(|index| seen.insert(period(times_ms[*index])));
-            kept.extend(firsts.zip(0..count).map(|it| it.0));
-        };
-        keep(self.daily, &day);
-        keep(self.weekly, &|ms| (day(ms) + EPOCH_WEEKDAY) / 7);
-        keep(self.monthly, &|ms| zone.month(ms));
+        let week = |ms| (day(ms) + EPOCH_WEEKDAY) / 7;
+        let month = |ms| zone.month(ms);
+        let newest = as_count(self.last.max(1)).min(times_ms.len());
+        let mut kept = BTreeSet::from_iter(0..newest);
+        kept.extend(last_of_periods(times_ms, self.daily, day));
+        kept.extend(last_of_periods(times_ms, self.weekly, week));
+        kept.extend(last_of_periods(times_ms, self.monthly, month));
         kept
     }
+}
+
+fn as_count(number: u32) -> usize {
+    usize::try_from(number).unwrap_or(usize::MAX)
+}
+
+/// Returns the position of the last generation of each period, for the newest `count` periods that have one.
+fn last_of_periods(times_ms: &[u64], count: u32, period_of: impl Fn(u64) -> u64) -> Vec<usize> {
+    let mut periods = BTreeSet::new();
+    let mut positions = Vec::new();
+    for (position, time_ms) in times_ms.iter().enumerate() {
+        if positions.len() >= as_count(count) {
+            break;
+        }
+        // The times descend, so the first that is seen of a period is its last.
+        if periods.insert(period_of(*time_ms)) {
+            positions.push(position);
+        }
+    }
+    positions
 }
 
 #[cfg(test)]

@@ -154,8 +154,11 @@ impl Catalog {
     /// about to be reversed.
     pub fn expired(&self, cluster: Uuid, retention: Retention, uploads: &[Upload]) -> BTreeSet<Uuid> {
         let mut lineages = BTreeMap::<_, Vec<&Label>>::new();
-        for backup in self.backups.iter().rev().filter(|it| it.label.cluster == cluster) {
-            let branch = backup.is_superseded.then_some(backup.label.claim);
+        for backup in self.backups.iter().rev() {
+            if backup.label.cluster != cluster {
+                continue;
+            }
+            let branch = if backup.is_superseded { Some(backup.label.claim) } else { None };
             lineages.entry((backup.label.owner, branch)).or_default().push(&backup.label);
         }
         let recorded = BTreeSet::from_iter(uploads.iter().map(|it| (it.owner, it.created_ms)));

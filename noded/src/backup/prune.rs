@@ -44,11 +44,13 @@ pub(super) fn remove(directory: &Directory, names: &[GenerationName], proceed: P
     for name in names {
         proceed()?;
         // The manifest goes first, which also makes room on a full file system.
-        [MANIFEST, STAGED].into_iter().try_for_each(|state| remove_file(&directory.path_of(name, state)))?;
+        remove_file(&directory.path_of(name, MANIFEST))?;
+        remove_file(&directory.path_of(name, STAGED))?;
         directory.create(&format!("{name}.{PRUNED}"))?;
     }
     directory.sync()?;
-    let (pruned, mut result) = (directory.generations(PRUNED)?, Ok(()));
+    let pruned = directory.generations(PRUNED)?;
+    let mut result = Ok(());
     for index in 0..VOLUMES_MAX {
         result = result.and(compact(directory, &pruned, index, proceed));
     }
@@ -56,26 +58,57 @@ pub(super) fn remove(directory: &Directory, names: &[GenerationName], proceed: P
     for name in &pruned {
         // Temporary files have the name inside theirs.
         let mut files = Vec::from_iter(entries.iter().filter(|file| file.contains(&format!("{name}."))));
+        // An image that could not be merged is still the parent of a generation.
+        if files.iter().any(|file| file.ends_with(IMAGE)) {
+            continue;
+        }
+        // The marker goes last, so that the next run finds whatever an interruption leaves.
         files.sort_by_key(|file| file.ends_with(PRUNED));
-        if !files.iter().any(|file| file.ends_with(IMAGE)) {
-            files
-                .iter()
-                .try_for_each(|file| proceed().and_then(|()| Ok(remove_file(&directory.path.join(file))?)))?;
+        for file in files {
+            proceed()?;
+            remove_file(&directory.path.join(file))?;
         }
     }
     result.and(directory.sync())
 }
 
-/// Returns the parent of each image of a disk. The checksums stand in for a damaged header, which could still be repaired.
-fn parents(directory: &Directory, index: usize) -> Result<BTreeMap<GenerationName, Option<GenerationName>>> {
-    let parent = |name: &GenerationName| match Layer::open(directory, name, index) {
-        Err(BackupError::Damaged { .. }) => {
-            Ok(SumsReader::open(directory, name, index).ok().and_then(|it| it.parent))
+/// The images of one disk, each with its parent.
+struct Chain(BTreeMap<GenerationName, Option<GenerationName>>);
+
+impl Chain {
+    fn read(directory: &Directory, index: usize) -> Result<Self> {
+        let mut parents = BTreeMap::new();
+        for name in directory.generations(&format!("{}.{IMAGE}", Export::disk_name(index)))? {
+            let parent = match Layer::open(directory, &name, index) {
+                Ok(layer) => layer.parent,
+                // The checksums stand in for a damaged header, which could still be repaired.
+                Err(BackupError::Damaged { .. }) => {
+                    SumsReader::open(directory, &name, index).ok().and_then(|sums| sums.parent)
+                }
+                Err(error) => return Err(error),
+            };
+            parents.insert(name, parent);
         }
-        opened => opened.map(|layer| layer.parent),
-    };
-    let names = directory.generations(&format!("{}.{IMAGE}", Export::disk_name(index)))?;
-    names.into_iter().map(|name| parent(&name).map(|parent| (name, parent))).collect()
+        Ok(Chain(parents))
+    }
+
+    fn children(&self, name: &GenerationName) -> usize {
+        self.0.values().flatten().filter(|parent| *parent == name).count()
+    }
+
+    /// Whether a generation has an image on which no other builds.
+    fn is_leaf(&self, name: &GenerationName) -> bool {
+        self.0.contains_key(name) && self.children(name) == 0
+    }
+
+    /// Returns the parent of an image, if it exists and has no other child that a merge would change.
+    fn exclusive_parent(&self, child: &GenerationName) -> Option<GenerationName> {
+        let parent = self.0.get(child)?.as_ref()?;
+        if !self.0.contains_key(parent) || self.children(parent) > 1 {
+            return None;
+        }
+        Some(parent.clone())
+    }
 }
 
 /// Deletes the pruned images of a disk that have no child, and merges those that have one. Several children exist only while
@@ -86,23 +119,17 @@ fn compact(
     index: usize,
     proceed: Proceed<'_>,
 ) -> Result<()> {
-    let mut parents = parents(directory, index)?;
-    let children = |parents: &BTreeMap<_, Option<_>>, name: &GenerationName| {
-        parents.values().flatten().filter(|it| *it == name).count()
-    };
-    while let Some(leaf) =
-        pruned.iter().find(|name| parents.contains_key(name) && children(&parents, name) == 0)
-    {
+    let mut chain = Chain::read(directory, index)?;
+    while let Some(leaf) = pruned.iter().find(|name| chain.is_leaf(name)) {
         proceed()?;
         remove_file(&directory.path.join(leaf.file(index, IMAGE)))?;
-        parents.remove(leaf);
+        chain.0.remove(leaf);
     }
+    // The first failure is reported once all generations were tried.
     let mut result = Ok(());
     for child in directory.generations(MANIFEST)? {
-        while let Some(Some(parent)) = parents.get(&child).cloned()
+        while let Some(parent) = chain.exclusive_parent(&child)
             && pruned.contains(&parent)
-            && children(&parents, &parent) == 1
-            && let Some(grandparent) = parents.get(&parent).cloned()
         {
             let merged = merge_sums(directory, &parent, &child, index, proceed)
                 .and_then(|()| merge_images(directory, &parent, &child, index, proceed));
@@ -110,8 +137,8 @@ fn compact(
                 result = result.and(merged);
                 break;
             }
-            parents.remove(&parent);
-            parents.insert(child.clone(), grandparent);
+            let grandparent = chain.0.remove(&parent).flatten();
+            chain.0.insert(child.clone(), grandparent);
         }
     }
     result
@@ -125,12 +152,13 @@ fn merge_sums(
     proceed: Proceed<'_>,
 ) -> Result<()> {
     let mut newer = SumsReader::open(directory, child, index)?;
+    // An interrupted run has merged them already.
     if newer.parent.as_ref() != Some(parent) {
         return Ok(());
     }
     proceed()?;
-    let (mut older, temporary) =
-        (SumsReader::open(directory, parent, index)?, parent.file(index, &format!("{SUMS}.new")));
+    let mut older = SumsReader::open(directory, parent, index)?;
+    let temporary = parent.file(index, &format!("{SUMS}.new"));
     let mut merged = SumsWriter::new(directory.create(&temporary)?, child, index, older.parent.as_ref())?;
     loop {
         let next = newer.next_before(END)?;
@@ -153,17 +181,20 @@ fn merge_images(
     index: usize,
     proceed: Proceed<'_>,
 ) -> Result<()> {
-    let (older, newer) = (Layer::open(directory, parent, index)?, Layer::open(directory, child, index)?);
-    let (path, mut merged);
+    let older = Layer::open(directory, parent, index)?;
+    let newer = Layer::open(directory, child, index)?;
+    let path;
+    let mut merged;
     if l1_clusters(older.size) == l1_clusters(newer.size) {
         let size = newer.size.max(older.size);
-        (path, merged) = (older.path.clone(), LayerWriter::reopen(older)?);
+        path = older.path.clone();
+        merged = LayerWriter::reopen(older)?;
         merged.set_size(index, size)?;
     } else {
         // The disk has outgrown the L1 table, so both go into a new image.
         let file = directory.create(&parent.file(index, &format!("{IMAGE}.new")))?;
-        (path, merged) =
-            (file.1.clone(), LayerWriter::create(file, index, newer.size, older.parent.clone())?);
+        path = file.1.clone();
+        merged = LayerWriter::create(file, index, newer.size, older.parent.clone())?;
         copy_chunks(&older, &mut merged, proceed)?;
     }
     copy_chunks(&newer, &mut merged, proceed)?;

@@ -18,17 +18,25 @@ pub(super) fn expired(
     retention: Retention,
     zone: &TimeZone,
 ) -> Vec<Export> {
-    let older = exports.iter().rev().map(|it| (it.created_ms, it.state()));
-    let positions =
-        backup_state::expired(&Vec::from_iter(std::iter::once(new).chain(older)), retention, zone);
-    positions.into_iter().rev().map(|position| exports[exports.len() - position].clone()).collect()
+    // The retention counts from the newest, which is the new one at position 0. That one always stays.
+    let mut newest_first = vec![new];
+    newest_first.extend(exports.iter().rev().map(|export| (export.created_ms, export.state())));
+    let positions = backup_state::expired(&newest_first, retention, zone);
+    let mut expired = Vec::new();
+    for (index, export) in exports.iter().enumerate() {
+        if positions.contains(&(exports.len() - index)) {
+            expired.push(Export::clone(export));
+        }
+    }
+    expired
 }
 
 /// Forgets exports at the commit, and deletes their files afterwards, or when their node is back.
 pub(super) fn plan(mut plan: Plan, exports: &[Export]) -> Plan {
     plan.edits.extend(exports.iter().map(|export| Edit::ExportRemove { export: export.uuid }));
     for group in exports.chunk_by(|one, other| one.directory() == other.directory()) {
-        let (first, names) = (&group[0], group.iter().filter_map(Export::generation_name).collect());
+        let first = &group[0];
+        let names = group.iter().filter_map(Export::generation_name).collect();
         let call = match first.generation {
             Some(_) => NodeCall::Backup(BackupCall::Prune { directory: first.directory(), names }),
             None => NodeCall::ExportRemove { export: first.uuid },

@@ -118,6 +118,7 @@ pub(super) fn check(
     let schedule = op.schedule.as_ref().and_then(|name| given.cluster.backup_schedules.get(name));
     let zone = schedule.map(|it| it.time_zone.clone()).unwrap_or_default();
     let mut pruned = deletion::expired(&own, new, retention(op, given.cluster)?, &zone);
+    // After a restore of the configuration, the node may lack the generations that the retention would keep.
     if given.cluster.unconfirmed.backups.contains(&op.node) {
         pruned.clear();
     }
@@ -187,13 +188,21 @@ fn kept(
     cluster: &Cluster,
     Checked { instance, older, .. }: &Checked,
 ) -> Vec<GenerationRef> {
-    let mut kept = generations(op, cluster, instance);
-    kept.retain(|it| !older.is_empty() && is_counted(op, it) && older.iter().all(|old| old.uuid != it.uuid));
-    // The retention has not counted on these.
-    kept.retain(|it| !it.is_damaged);
-    kept.iter()
-        .filter_map(|it| Some(GenerationRef { directory: it.directory(), name: it.generation_name()? }))
-        .collect()
+    let mut kept = Vec::new();
+    if older.is_empty() {
+        return kept;
+    }
+    for export in generations(op, cluster, instance) {
+        let is_pruned = older.iter().any(|old| old.uuid == export.uuid);
+        // The retention has not counted on a damaged one.
+        if is_pruned || !is_counted(op, export) || export.is_damaged {
+            continue;
+        }
+        if let Some(name) = export.generation_name() {
+            kept.push(GenerationRef { directory: export.directory(), name });
+        }
+    }
+    kept
 }
 
 pub(super) fn plan(
