@@ -220,24 +220,8 @@ pub fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>)
 pub fn nearest<'a>(unknown: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let limit = (unknown.chars().count() / 3).max(2);
     let unknown = unknown.to_ascii_lowercase();
-    let distances = known.map(|name| (distance(&unknown, &name.to_ascii_lowercase()), name));
+    let distances = known.map(|name| (strsim::levenshtein(&unknown, &name.to_ascii_lowercase()), name));
     distances.filter(|(d, _)| *d <= limit).min().map(|(_, name)| name)
-}
-
-/// Number of single-character edits between two texts.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, ca) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, cb) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(ca != *cb);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]

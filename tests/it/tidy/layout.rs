@@ -33,7 +33,7 @@ const USES: [(&str, &[&str]); 17] = [
 const REPLACEMENTS: [&str; 1] = ["replica/statistics"];
 
 /// All that `core` depends on.
-const CORE_DEPENDENCIES: [&str; 12] = [
+const CORE_DEPENDENCIES: [&str; 13] = [
     "base64",
     "configparser",
     "humantime",
@@ -44,6 +44,7 @@ const CORE_DEPENDENCIES: [&str; 12] = [
     "serde",
     "serde_json",
     "serde_path_to_error",
+    "strsim",
     "thiserror",
     "uuid",
 ];
