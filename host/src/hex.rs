@@ -1,26 +1,16 @@
 //! Hexadecimal encoding, for records and tokens.
 
-use std::fmt::Write;
-
-/// The bytes as lower-case digits.
+/// Encodes bytes as lower-case digits.
 pub fn hex_of(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a string takes everything");
-        text
-    })
+    hex::encode(bytes)
 }
 
-/// The bytes that lower-case digits stand for; `None` where anything else is among them.
-pub fn hex_bytes(hex: &str) -> Option<Vec<u8>> {
-    let digit = |byte: u8| match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        _ => None,
-    };
-    if !hex.len().is_multiple_of(2) {
+/// Decodes lower-case digits. Upper case is refused, so that a value has only one spelling.
+pub fn hex_bytes(digits: &str) -> Option<Vec<u8>> {
+    if digits.bytes().any(|digit| digit.is_ascii_uppercase()) {
         return None;
     }
-    hex.as_bytes().chunks(2).map(|pair| Some(digit(pair[0])? << 4 | digit(pair[1])?)).collect()
+    hex::decode(digits).ok()
 }
 
 #[cfg(test)]

@@ -121,7 +121,7 @@ impl<'a> Target<'a> {
                 }
             }
         };
-        let found = hex(&digest.finalize());
+        let found = muster_host::hex_of(&digest.finalize());
         if (bytes, &found) != (end.bytes, &end.sha256) {
             return Err(Failure::Refused(format!(
                 "the received backup is corrupt ({bytes} of {} bytes); no file was written",
@@ -156,10 +156,6 @@ impl<'a> Target<'a> {
 
 fn failed(what: &str, path: &Path, error: &io::Error) -> Failure {
     Failure::Refused(format!("could not {what} {}: {error}", path.display()))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn tell(file: &Path, end: &BackupEnd, as_json: bool) -> Result<(), Failure> {

@@ -218,7 +218,7 @@ mod bytes_in_json {
     pub(super) fn serialize<S: Serializer>(bytes: &[u8], out: S) -> Result<S::Ok, S::Error> {
         let json = match str::from_utf8(bytes) {
             Ok(text) => Json::Text(text.into()),
-            Err(_) => Json::Hex { hex: bytes.iter().map(|byte| format!("{byte:02x}")).collect() },
+            Err(_) => Json::Hex { hex: hex::encode(bytes) },
         };
         json.serialize(out)
     }
@@ -228,9 +228,7 @@ mod bytes_in_json {
             Json::Text(text) => return Ok(text.into_owned().into_bytes()),
             Json::Hex { hex } => hex,
         };
-        let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
-        let bytes: Option<Vec<u8>> = hex.as_bytes().chunks(2).map(byte).collect();
-        bytes.ok_or_else(|| D::Error::custom("not hexadecimal digits"))
+        hex::decode(hex).map_err(|_| D::Error::custom("not hexadecimal digits"))
     }
 }
 

@@ -207,15 +207,14 @@ impl Fingerprint {
 impl Fingerprint {
     /// As much of it as two people compare, in groups: 128 bits, of which nobody finds a second one.
     pub fn to_compare(&self) -> String {
-        let pairs: Vec<String> =
-            self.0.chunks(2).take(8).map(|pair| format!("{:02x}{:02x}", pair[0], pair[1])).collect();
+        let pairs: Vec<String> = self.0.chunks(2).take(8).map(hex::encode).collect();
         pairs.join("-")
     }
 }
 
 impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 
@@ -229,16 +228,8 @@ impl FromStr for Fingerprint {
     type Err = FingerprintError;
 
     fn from_str(text: &str) -> Result<Self, FingerprintError> {
-        let lower = |digit: u8| digit.is_ascii_digit() || (b'a'..=b'f').contains(&digit);
-        if text.len() != 64 || !text.bytes().all(lower) {
-            return Err(FingerprintError);
-        }
-        let mut bytes = [0; 32];
-        for (byte, digits) in bytes.iter_mut().zip(text.as_bytes().chunks(2)) {
-            let digits = str::from_utf8(digits).map_err(|_| FingerprintError)?;
-            *byte = u8::from_str_radix(digits, 16).map_err(|_| FingerprintError)?;
-        }
-        Ok(Self(bytes))
+        let bytes = muster_host::hex_bytes(text).ok_or(FingerprintError)?;
+        bytes.try_into().map(Self).map_err(|_| FingerprintError)
     }
 }
 

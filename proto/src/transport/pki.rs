@@ -184,7 +184,7 @@ impl Ca {
         params.not_after = now + CA_LIFETIME;
         let serial = new_serial()?;
         // Each has a name of its own, by which it is told from the one before.
-        let mark: String = serial.to_bytes().iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let mark = hex::encode(&serial.to_bytes()[..4]);
         params.serial_number = Some(serial);
         params.distinguished_name = common_name(&format!("{CA_NAME} {cluster} {mark}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

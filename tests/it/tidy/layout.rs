@@ -33,9 +33,10 @@ const USES: [(&str, &[&str]); 17] = [
 const REPLACEMENTS: [&str; 1] = ["replica/statistics"];
 
 /// All that `core` depends on.
-const CORE_DEPENDENCIES: [&str; 13] = [
+const CORE_DEPENDENCIES: [&str; 14] = [
     "base64",
     "configparser",
+    "hex",
     "humantime",
     "jiff",
     "regex-lite",
