@@ -1,10 +1,11 @@
 //! A request for a page: the user on whose behalf the master is queried, and the query or form values.
 
-use std::{fmt::Write, str::FromStr, sync::Arc};
+use std::{str::FromStr, sync::Arc};
 
 use muster_client::Master;
 use muster_core::amounts;
 use muster_proto::transport::Role;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{
     data::{Shared, Source},
@@ -108,17 +109,11 @@ impl PageRequest {
     }
 }
 
-/// A text as a part of an address.
+/// Percent-encodes a text for a path segment or a query value.
 pub(crate) fn encoded(text: &str) -> String {
-    text.bytes().fold(String::with_capacity(text.len()), |mut encoded, byte| {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-                encoded.push(char::from(byte))
-            }
-            byte => write!(encoded, "%{byte:02X}").expect("a string takes everything"),
-        }
-        encoded
-    })
+    /// Everything but the unreserved characters of RFC 3986.
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// An address with what stands behind its question mark; empty values are left out.

@@ -124,22 +124,13 @@ pub(crate) fn query(text: &str) -> Result<Vec<(String, String)>, Refusal> {
 /// `%41` is A; in a query a plus is a blank.
 fn decoded(text: &str, is_query: bool) -> Result<String, Refusal> {
     let wrong = || Refusal::bad(format!("{text:?} is not a valid URL component"));
-    let (mut bytes, mut rest) = (Vec::with_capacity(text.len()), text.as_bytes());
-    while let [first, more @ ..] = rest {
-        rest = more;
-        match (first, more) {
-            (b'%', [high, low, after @ ..]) => {
-                let digits = [*high, *low];
-                let digits = str::from_utf8(&digits).ok().filter(|digits| !digits.starts_with('+'));
-                bytes.push(digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()).ok_or_else(wrong)?);
-                rest = after;
-            }
-            (b'%', _) => return Err(wrong()),
-            (b'+', _) if is_query => bytes.push(b' '),
-            (byte, _) => bytes.push(*byte),
-        }
+    // The library would pass an incomplete escape through.
+    let has_two_digits = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(has_two_digits) {
+        return Err(wrong());
     }
-    let text = String::from_utf8(bytes).map_err(|_| wrong())?;
+    let spaced = if is_query { text.replace('+', " ") } else { text.to_owned() };
+    let text = percent_encoding::percent_decode_str(&spaced).decode_utf8().map_err(|_| wrong())?.into_owned();
     // Lists of fields come with blanks of all kinds.
     let is_wrong = |character: char| character.is_control() && !(is_query && character.is_whitespace());
     if text.chars().any(is_wrong) { Err(wrong()) } else { Ok(text) }
