@@ -15,6 +15,7 @@ mod hook_store;
 mod lock;
 mod logging;
 mod memory;
+pub mod mounts;
 mod no_proxy;
 mod old_state;
 mod pace;

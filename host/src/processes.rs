@@ -12,6 +12,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use procfs_core::{FromRead, process::Stat};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, getpid};
 use serde::{Deserialize, Serialize};
@@ -82,23 +83,17 @@ impl Status {
         Self::parse(&fs::read(format!("/proc/{pid}/stat")).ok()?)
     }
 
-    /// The name stands in parentheses and may itself hold some, and blanks.
-    fn parse(stat: &[u8]) -> Option<Self> {
-        let open = stat.iter().position(|byte| *byte == b'(')?;
-        let close = stat.iter().rposition(|byte| *byte == b')')?;
-        let pid = std::str::from_utf8(stat.get(..open)?).ok()?.trim().parse().ok()?;
-        let name = stat.get(open + 1..close)?.escape_ascii().to_string();
-        let fields: Vec<&str> =
-            std::str::from_utf8(stat.get(close + 1..)?).ok()?.split_ascii_whitespace().collect();
+    fn parse(text: &[u8]) -> Option<Self> {
+        let stat = Stat::from_read(text).ok()?;
         Some(Status {
-            pid,
-            name,
-            alive: !matches!(*fields.first()?, "Z" | "X" | "x"),
-            is_stopped: *fields.first()? == "T",
-            parent: fields.get(1)?.parse().ok()?,
-            group: fields.get(2)?.parse().ok()?,
-            session: fields.get(3)?.parse().ok()?,
-            start_ticks: fields.get(19)?.parse().ok()?,
+            pid: stat.pid,
+            name: stat.comm.as_bytes().escape_ascii().to_string(),
+            alive: !matches!(stat.state, 'Z' | 'X' | 'x'),
+            is_stopped: stat.state == 'T',
+            parent: stat.ppid,
+            group: stat.pgrp,
+            session: stat.session,
+            start_ticks: stat.starttime,
         })
     }
 }
@@ -334,7 +329,8 @@ mod tests {
 
     #[test]
     fn a_process_name_may_hold_parentheses_and_blanks() {
-        let line = b"42 (a) (b c) S 1 40 39 0 -1 4194560 1 0 0 0 0 0 0 0 20 0 1 0 777 0 0";
+        let parse = |start: &str| Status::parse(format!("{start}{}\n", " 0".repeat(30)).as_bytes());
+        let line = "42 (a) (b c) S 1 40 39 0 -1 4194560 1 0 0 0 0 0 0 0 20 0 1 0 777";
         let expected = Status {
             pid: 42,
             name: "a) (b c".to_owned(),
@@ -345,8 +341,8 @@ mod tests {
             session: 39,
             start_ticks: 777,
         };
-        assert_eq!(Status::parse(line), Some(expected));
-        assert!(!Status::parse(b"1 (x) Z 1 1 1 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 5").expect("whole").alive);
+        assert_eq!(parse(line), Some(expected));
+        assert!(!parse("1 (x) Z 0 -1 -1 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 5").expect("whole").alive);
         assert_eq!(Status::parse(b"1 (x"), None);
     }
 

@@ -11,13 +11,18 @@ struct Memory {
     available_mib: u64,
 }
 
+/// Returns a field of `/proc/meminfo` in MiB.
+///
+/// `procfs-core` rejects a table that lacks any of the usual fields, as one below a configured root directory may.
+pub(crate) fn meminfo_mib(table: &str, name: &str) -> Option<u64> {
+    let value = table.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+    let kib: u64 = value.split_whitespace().next()?.parse().ok()?;
+    Some(kib / 1024)
+}
+
 /// Reads the kernel's table of memory; what is not in it is 0.
 fn memory(table: &str) -> Memory {
-    let field = |name: &str| {
-        let line = table.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        let kib: Option<u64> = line.and_then(|value| value.split_whitespace().next()?.parse().ok());
-        kib.unwrap_or_default() / 1024
-    };
+    let field = |name| meminfo_mib(table, name).unwrap_or_default();
     Memory { total_mib: field("MemTotal"), available_mib: field("MemAvailable") }
 }
 

@@ -14,6 +14,8 @@ use muster_core::{
     params::HugePages,
 };
 
+use crate::host::meminfo_mib;
+
 /// The most that is read of one file: the kernel writes about 2 KiB on each processor.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Where the system's release is described; the first that is there counts.
@@ -39,7 +41,7 @@ pub(crate) fn host(root: &Path) -> NodeFacts {
     NodeFacts {
         cpus,
         cpu_model,
-        memory_mib: memory_mib(&text("proc/meminfo")),
+        memory_mib: meminfo_mib(&text("proc/meminfo"), "MemTotal"),
         disks: disks(&root.join("sys/block")),
         addresses,
         os_name: of_release("ID"),
@@ -127,12 +129,6 @@ fn processors(cpuinfo: &str) -> (Option<u32>, String) {
     (u32::try_from(count).ok().filter(|count| *count > 0), model)
 }
 
-fn memory_mib(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
-    Some(kib / 1024)
-}
-
 /// The host's block devices, by name.
 fn disks(folder: &Path) -> Vec<HostDisk> {
     let Ok(entries) = fs::read_dir(folder) else { return Vec::new() };
@@ -206,8 +202,8 @@ mod tests {
         let arm = "processor\t: 0\nBogoMIPS\t: 100\n\nModel\t\t: Some Board\n";
         assert_eq!(processors(arm), (Some(1), "Some Board".to_owned()));
         assert_eq!(processors(""), (None, String::new()));
-        assert_eq!(memory_mib("MemTotal:  4028440 kB\n"), Some(3934));
-        assert_eq!(memory_mib("MemTotal:\n"), None);
+        assert_eq!(meminfo_mib("MemTotal:  4028440 kB\n", "MemTotal"), Some(3934));
+        assert_eq!(meminfo_mib("MemTotal:\n", "MemTotal"), None);
     }
 
     #[test]

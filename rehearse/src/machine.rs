@@ -1,16 +1,13 @@
 //! Splits the machine's files into parts. An overlay covers only one file system, so each mount gets its own.
 
 use std::{
-    ffi::OsStr,
     fs::{self, Metadata},
     io,
-    os::unix::{
-        ffi::{OsStrExt, OsStringExt},
-        fs::MetadataExt,
-    },
+    os::unix::{ffi::OsStringExt, fs::MetadataExt},
     path::{Path, PathBuf},
 };
 
+use muster_host::mounts::MountInfo;
 use rustix::fs::{AtFlags, CWD, StatVfsMountFlags, StatxFlags, statvfs, statx};
 
 /// What the kernel makes up; a copy has its own.
@@ -66,27 +63,22 @@ impl Attributes {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
-struct Mount {
-    id: u64,
-    at: PathBuf,
-}
-
-fn table() -> io::Result<Vec<Mount>> {
-    Ok(fs::read("/proc/self/mountinfo")?.split(|byte| *byte == b'\n').filter_map(parse).collect())
-}
-
 /// Where the machine's file systems are mounted, those above others first; without the root, and without hidden ones.
 ///
 /// # Errors
 /// When the system does not name them.
 pub(crate) fn mounts() -> io::Result<Vec<PathBuf>> {
-    let mut mounts = table()?;
-    mounts.retain(|mount| {
-        mount.at != Path::new("/") && !is_of_kernel(&mount.at) && mount_of(&mount.at).ok() == Some(mount.id)
-    });
-    mounts.sort_by_key(|mount| mount.at.components().count());
-    Ok(mounts.into_iter().map(|mount| mount.at).collect())
+    let mut points = Vec::new();
+    for MountInfo { mnt_id, mount_point, .. } in muster_host::mounts::read()? {
+        if mount_point == Path::new("/") || is_of_kernel(&mount_point) {
+            continue;
+        }
+        if mount_of(&mount_point).is_ok_and(|visible| u64::try_from(mnt_id) == Ok(visible)) {
+            points.push(mount_point);
+        }
+    }
+    points.sort_by_key(|point| point.components().count());
+    Ok(points)
 }
 
 /// All places where something is mounted.
@@ -94,36 +86,11 @@ pub(crate) fn mounts() -> io::Result<Vec<PathBuf>> {
 /// # Errors
 /// When the system does not name them.
 pub(crate) fn all_mounts() -> io::Result<Vec<PathBuf>> {
-    Ok(table()?.into_iter().map(|mount| mount.at).collect())
+    Ok(muster_host::mounts::read()?.into_iter().map(|mount| mount.mount_point).collect())
 }
 
 pub(crate) fn is_of_kernel(path: &Path) -> bool {
     KERNEL_DIRS.iter().any(|dir| path.starts_with(dir))
-}
-
-fn parse(line: &[u8]) -> Option<Mount> {
-    let mut fields = line.split(|byte| *byte == b' ');
-    let id = std::str::from_utf8(fields.next()?).ok()?.parse().ok()?;
-    Some(Mount { id, at: PathBuf::from(OsStr::from_bytes(&unescaped(fields.nth(3)?))) })
-}
-
-/// Blanks and the like stand there as a backslash and three octal digits.
-fn unescaped(mut field: &[u8]) -> Vec<u8> {
-    let mut text = Vec::new();
-    while let Some((first, rest)) = field.split_first() {
-        let digits = rest.get(..3).and_then(|digits| std::str::from_utf8(digits).ok());
-        match digits.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
-            Some(byte) if *first == b'\\' => {
-                text.push(byte);
-                field = &rest[3..];
-            }
-            Some(_) | None => {
-                text.push(*first);
-                field = rest;
-            }
-        }
-    }
-    text
 }
 
 /// The number of the mount that one sees at a path.
@@ -142,17 +109,4 @@ pub(crate) fn option_path(path: &Path) -> Vec<u8> {
         escaped.push(byte);
     }
     escaped
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn mounts_are_read_with_blanks_in_their_names() {
-        let line = b"36 35 98:0 /mnt1 /srv/two\\040words rw,noatime master:1 - ext3 /dev/root rw";
-        assert_eq!(parse(line), Some(Mount { id: 36, at: "/srv/two words".into() }));
-        assert_eq!(parse(b""), None);
-        assert_eq!(unescaped(b"a\\134b\\"), b"a\\b\\");
-    }
 }

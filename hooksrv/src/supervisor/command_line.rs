@@ -1,6 +1,8 @@
 //! Shows a supervisor's current run in its command line, for `ps` and for a daemon that looks for the processes of a run.
 
 use std::fs::{self, File, OpenOptions};
+
+use procfs_core::{FromRead, process::Stat};
 use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
@@ -23,10 +25,7 @@ impl CommandLine {
         let line = fs::read("/proc/self/cmdline")?;
         let place =
             line.windows(PLACE_FOR_DIRECTORY.len()).position(|part| part == PLACE_FOR_DIRECTORY.as_bytes());
-        let stat = fs::read_to_string("/proc/self/stat")?;
-        // `arg_start`, the 48th field; the third one follows the name in parentheses.
-        let begin = stat.rsplit_once(')').and_then(|(_, fields)| fields.split_ascii_whitespace().nth(45));
-        let begin: Option<u64> = begin.and_then(|begin| begin.parse().ok());
+        let begin = Stat::from_file("/proc/self/stat").map_err(io::Error::other)?.arg_start;
         let (Some(place), Some(begin)) = (place, begin) else { return Err(ErrorKind::NotFound.into()) };
         let place = begin + u64::try_from(place).map_err(io::Error::other)?;
         Ok(CommandLine { memory: OpenOptions::new().write(true).open("/proc/self/mem")?, place })

@@ -7,6 +7,10 @@
 
 use std::{fs, io, path::Path, time::Duration};
 
+use procfs_core::{
+    FromRead,
+    process::{LimitValue, Limits},
+};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use super::UID_MAP;
@@ -58,9 +62,13 @@ fn field<'a>(text: &'a str, label: &str) -> impl Iterator<Item = &'a str> + use<
 
 /// Returns the limits of a process; `None` is unlimited.
 fn limits(pid: i32) -> io::Result<Rlimit> {
-    let text = fs::read_to_string(format!("/proc/{pid}/limits"))?;
-    let mut values = field(&text, "Max file size").map(|value| value.parse().ok());
-    Ok(Rlimit { current: values.next().flatten(), maximum: values.next().flatten() })
+    let text = fs::read(format!("/proc/{pid}/limits"))?;
+    let limit = Limits::from_read(&text[..]).map_err(io::Error::other)?.max_file_size;
+    let bytes = |value| match value {
+        LimitValue::Unlimited => None,
+        LimitValue::Value(bytes) => Some(bytes),
+    };
+    Ok(Rlimit { current: bytes(limit.soft_limit), maximum: bytes(limit.hard_limit) })
 }
 
 /// Raises the file size limit of a running program to at least `bytes`.

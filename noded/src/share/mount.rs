@@ -1,10 +1,8 @@
 //! Finds the NFS mount of a directory in `/proc/self/mountinfo`, and judges its file locks.
 
-use std::{
-    ffi::OsString,
-    os::unix::ffi::OsStringExt,
-    path::{Path, PathBuf},
-};
+use std::path::Path;
+
+use muster_host::mounts;
 
 /// The options of an NFS mount that decide how file locks behave.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,37 +33,23 @@ impl NfsMount {
 }
 
 /// Returns the NFS mount that holds `path`, which has no symbolic links. Returns `None` for other file systems.
-pub fn parse_nfs_mount(mountinfo: &str, path: &Path) -> Option<NfsMount> {
-    let mounts = mountinfo.lines().filter_map(|line| {
-        let (mount, file_system) = line.split_once(" - ")?;
-        let point = unescape(mount.split(' ').nth(4)?);
-        path.starts_with(&point).then(|| (point.components().count(), file_system))
-    });
+pub fn parse_nfs_mount(mountinfo: &[u8], path: &Path) -> Option<NfsMount> {
+    let holders = mounts::parse(mountinfo).into_iter().filter(|mount| path.starts_with(&mount.mount_point));
     // Of several mounts on one directory, the last is on top.
-    let mut fields = mounts.max_by_key(|(depth, _)| *depth)?.1.split(' ');
-    if !matches!(fields.next()?, "nfs" | "nfs4") {
+    let mount = holders.max_by_key(|mount| mount.mount_point.components().count())?;
+    if !matches!(mount.fs_type.as_str(), "nfs" | "nfs4") {
         return None;
     }
-    let mut options = fields.nth(1)?.split(',');
-    let version = options.clone().find_map(|option| option.strip_prefix("vers="))?.to_owned();
-    // `local_lock=flock` does not affect the locks that QEMU takes.
-    let local_locks =
-        options.find(|option| matches!(*option, "nolock" | "local_lock=all" | "local_lock=posix"));
-    Some(NfsMount { version, local_locks: local_locks.map(str::to_owned) })
-}
-
-/// Decodes the kernel's octal escapes, such as `\040` for a space.
-fn unescape(text: &str) -> PathBuf {
-    let mut parts = text.split('\\');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let escape =
-            part.split_at_checked(3).and_then(|(code, rest)| Some((u8::from_str_radix(code, 8).ok()?, rest)));
-        let (byte, rest) = escape.unwrap_or((b'\\', part));
-        bytes.push(byte);
-        bytes.extend(rest.as_bytes());
-    }
-    OsString::from_vec(bytes).into()
+    let value = |option: &str| mount.super_options.get(option)?.as_deref();
+    let local_locks = if mount.super_options.contains_key("nolock") {
+        Some("nolock".to_owned())
+    } else {
+        // `local_lock=flock` does not affect the locks that QEMU takes.
+        value("local_lock")
+            .filter(|kind| matches!(*kind, "all" | "posix"))
+            .map(|kind| format!("local_lock={kind}"))
+    };
+    Some(NfsMount { version: value("vers")?.to_owned(), local_locks })
 }
 
 #[cfg(test)]
@@ -96,7 +80,8 @@ damaged \\ - nfs
             ("/mnt/auto", Some("with local_lock=posix,")),
             ("/mnt/flock/muster", Some("with NFSv3,")),
         ] {
-            let problem = parse_nfs_mount(MOUNTINFO, Path::new(path)).and_then(|mount| mount.lock_problem());
+            let problem =
+                parse_nfs_mount(MOUNTINFO.as_bytes(), Path::new(path)).and_then(|mount| mount.lock_problem());
             assert_eq!(problem.is_some(), expected.is_some(), "{path}: {problem:?}");
             assert!(problem.unwrap_or_default().contains(expected.unwrap_or_default()), "{path}");
         }

@@ -177,5 +177,5 @@ fn squashed(action: &str, error: &io::Error) -> String {
 
 fn lock_problem(dir: &Path) -> Option<String> {
     let (dir, mountinfo) = (dir.canonicalize().ok()?, fs::read("/proc/self/mountinfo").ok()?);
-    parse_nfs_mount(&String::from_utf8_lossy(&mountinfo), &dir)?.lock_problem()
+    parse_nfs_mount(&mountinfo, &dir)?.lock_problem()
 }

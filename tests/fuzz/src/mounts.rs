@@ -7,7 +7,7 @@ use muster_noded::parse_nfs_mount;
 pub(crate) fn read(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let (path, table) = text.split_once('\n').unwrap_or_default();
-    if let Some(mount) = parse_nfs_mount(table, Path::new(path)) {
+    if let Some(mount) = parse_nfs_mount(table.as_bytes(), Path::new(path)) {
         assert!(table.contains(&format!("vers={}", mount.version)), "the version is one of the options");
         assert!(mount.local_locks.is_none_or(|option| table.contains(&option)));
     }

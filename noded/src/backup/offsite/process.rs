@@ -1,7 +1,7 @@
 //! Supervises one run of restic, whose duration has no limit as long as it makes progress.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, Read},
     os::fd::OwnedFd,
     path::PathBuf,
@@ -10,6 +10,7 @@ use std::{
 
 use muster_core::offsite::Secrets;
 use muster_host::{Exit, Process};
+use procfs_core::{FromRead, process::Io};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     process::{Signal, kill_process, kill_process_group},
@@ -78,8 +79,8 @@ impl<'a> Run<'a> {
     }
 
     fn bytes_read(&self) -> Option<u64> {
-        let text = fs::read_to_string(format!("/proc/{}/io", self.process.pid().as_raw_pid())).ok()?;
-        text.lines().next()?.strip_prefix("rchar: ")?.parse().ok()
+        let path = format!("/proc/{}/io", self.process.pid().as_raw_pid());
+        Some(Io::from_file(path).ok()?.rchar)
     }
 
     fn supervise(&mut self) -> Result<()> {

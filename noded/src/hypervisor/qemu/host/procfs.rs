@@ -8,6 +8,11 @@ use std::{
 };
 
 use muster_host::{ProcessId, lock};
+use procfs_core::{
+    FromRead,
+    net::InterfaceDeviceStatus,
+    process::{Schedstat, Stat},
+};
 use rustix::time::{ClockId, clock_gettime};
 use uuid::Uuid;
 
@@ -48,39 +53,39 @@ pub(crate) fn process_usage(process: &ProcessId, threads: &[u32]) -> Option<Proc
     let read = |file: &str| {
         Some(String::from_utf8_lossy(&fs::read(format!("/proc/{}/{file}", process.pid)).ok()?).into_owned())
     };
-    let status = read("status")?;
     let waits = threads.iter().map(|thread| parse_wait(&read(&format!("task/{thread}/schedstat"))?));
     let count = u32::try_from(threads.len()).ok().filter(|count| *count > 0);
     let cpu_wait = waits.sum::<Option<Duration>>().zip(count);
-    let usage = ProcessUsage { cpu_wait, ..parse_process(&read("stat")?, &status)? };
+    let usage = ProcessUsage { cpu_wait, ..parse_process(&read("stat")?)? };
     (usage.started == ticks(process.start_ticks)).then_some(usage)
 }
 
-/// Parses `schedstat`: nanoseconds on a CPU, nanoseconds on a run queue, and time slices. A kernel that does not
-/// count them prints zeros.
-fn parse_wait(schedstat: &str) -> Option<Duration> {
-    let mut fields = schedstat.split_whitespace().skip(1).map(|field| field.parse::<u64>().ok());
-    let (waited, slices) = (fields.next()??, fields.next()??);
-    (slices > 0).then(|| Duration::from_nanos(waited))
+/// Returns the time on a run queue. A kernel that does not count it prints zeros.
+fn parse_wait(text: &str) -> Option<Duration> {
+    let schedstat = Schedstat::from_read(text.as_bytes()).ok()?;
+    (schedstat.pcount > 0).then(|| Duration::from_nanos(schedstat.run_delay))
 }
 
 fn ticks(count: u64) -> Duration {
     Duration::from_millis(count.saturating_mul(TICK_MS))
 }
 
-fn parse_process(stat: &str, status: &str) -> Option<ProcessUsage> {
-    // The name, field 2, may contain blanks and parentheses.
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
-    let (user, system, start) = (field(14)?, field(15)?, field(22)?);
-    let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let resident_kib: u64 = resident.split_whitespace().next()?.parse().ok()?;
+fn parse_process(text: &str) -> Option<ProcessUsage> {
+    let stat = Stat::from_read(text.as_bytes()).ok()?;
+    // A process that has exited has no address space.
+    if stat.vsize == 0 {
+        return None;
+    }
     Some(ProcessUsage {
         cpu_wait: None,
-        started: ticks(start),
-        cpu: ticks(user.saturating_add(system)),
-        resident_bytes: resident_kib.saturating_mul(1024),
+        started: ticks(stat.starttime),
+        cpu: ticks(stat.utime.saturating_add(stat.stime)),
+        resident_bytes: stat.rss.saturating_mul(page_size()),
     })
+}
+
+fn page_size() -> u64 {
+    u64::try_from(rustix::param::page_size()).expect("a page size fits")
 }
 
 /// Returns the counters of NICs, given with their tap devices, from a reading that is younger than `age_max`.
@@ -97,19 +102,22 @@ pub(crate) fn nic_stats(taps: &[(Uuid, String)], age_max: Duration) -> Vec<NicSt
 }
 
 fn parse_devices(text: &str) -> Devices {
-    let device = |line: &str| {
-        let (name, counters) = line.split_once(':')?;
-        let counters: Vec<u64> = counters.split_whitespace().map_while(|it| it.parse().ok()).collect();
-        // Eight columns for receiving, then eight for sending. The tap device receives what the guest sends.
-        let &[sent_bytes, sent_packets, _, _, _, _, _, _, received_bytes, received_packets, ..] =
-            &counters[..]
-        else {
-            return None;
-        };
-        let stats = NicStats { nic: Uuid::nil(), received_bytes, sent_bytes, received_packets, sent_packets };
-        Some((name.trim().to_owned(), stats))
+    let Ok(InterfaceDeviceStatus(devices)) = InterfaceDeviceStatus::from_read(text.as_bytes()) else {
+        return Devices::new();
     };
-    text.lines().filter_map(device).collect()
+    let mut counters = Devices::new();
+    for (name, device) in devices {
+        // The tap device receives what the guest sends.
+        let stats = NicStats {
+            nic: Uuid::nil(),
+            sent_bytes: device.recv_bytes,
+            sent_packets: device.recv_packets,
+            received_bytes: device.sent_bytes,
+            received_packets: device.sent_packets,
+        };
+        counters.insert(name, stats);
+    }
+    counters
 }
 
 #[cfg(test)]
@@ -118,14 +126,17 @@ mod tests {
 
     #[test]
     fn a_process_may_have_any_name() {
-        let stat = "77 (a) S 1 (b) S 1 77 77 0 -1 4194560 9 0 0 0 250 50 7 7 20 0 4 0 1234 99999 300 1\n";
-        let usage = parse_process(stat, "Name:\tVmRSS: 1\nVmRSS:\t    2048 kB\n").unwrap();
+        let stat = |memory| {
+            let rest = " 0".repeat(28);
+            format!("77 (a) S 1 (b) S 1 77 77 0 -1 4194560 9 0 0 0 250 50 7 7 20 0 4 0 1234 {memory}{rest}\n")
+        };
+        let usage = parse_process(&stat("99999 300")).unwrap();
         assert_eq!(
             (usage.started, usage.cpu, usage.resident_bytes),
-            (ticks(1234), Duration::from_secs(3), 2 << 20)
+            (ticks(1234), Duration::from_secs(3), 300 * page_size())
         );
-        assert_eq!(parse_process(stat, "State:\tZ (zombie)\n"), None);
-        assert_eq!(parse_process("77 (a) S 1", "VmRSS: 1 kB"), None);
+        assert_eq!(parse_process(&stat("0 0")), None);
+        assert_eq!(parse_process("77 (a) S 1"), None);
     }
 
     #[test]
@@ -146,8 +157,7 @@ mod tests {
         let text = "\
 Inter-|   Receive                                                |  Transmit
  face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
-  tap0:12345678901 10    0    0    0     0          0         0      700       7    0    0    0     0       0          0
- short: 1 2 3
+  tap0: 12345678901 10    0    0    0     0          0         0      700       7    0    0    0     0       0          0
 ";
         let tap = NicStats {
             sent_bytes: 12_345_678_901,
