@@ -1813,7 +1813,7 @@ pub struct HookPolicy {
 pub struct ErrorCause {
     /// already_exists, not_found, no_capacity, quota_exceeded, policy_violation, protected, in_use, wrong_state,
     /// node_unavailable, conflict, restart_required, data_loss, immutable, invalid_argument, permission_denied,
-    /// unauthenticated, dependency_failed, busy, not_master, no_master or other. See docs/api.md.
+    /// unauthenticated, dependency_failed, busy, not_master, no_master or other. See docs/automation/grpc.md.
     #[prost(string, tag = "1")]
     pub reason: ::prost::alloc::string::String,
     /// For example instance, network, image, node or project. Both are empty if the refusal concerns no object.
@@ -4007,7 +4007,7 @@ pub struct StoppedGuest {
 pub struct AllowGuestsRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AllowGuestsResponse {}
-/// The load of a node that runs guests; see docs/load.md. A value that the kernel does not provide is unset.
+/// The load of a node that runs guests; see docs/monitoring/load.md. A value that the kernel does not provide is unset.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeLoad {
     /// The share of its CPUs' time that was in use, averaged over a minute.
@@ -6624,7 +6624,7 @@ pub struct StoreRemoteSecretsResponse {
     #[prost(string, tag = "1")]
     pub secrets_id: ::prost::alloc::string::String,
 }
-/// Unset fields keep their value, or the default in docs/offsite-backups.md. A new remote needs the first two.
+/// Unset fields keep their value, or the default in docs/backup/offsite-backups.md. A new remote needs the first two.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoteSettings {
     #[prost(string, optional, tag = "1")]
@@ -11207,7 +11207,7 @@ pub struct CloudInitChange {
     #[prost(bool, tag = "4")]
     pub any_user_data: bool,
 }
-/// Options for choosing and checking nodes; see docs/placement.md.
+/// Options for choosing and checking nodes; see docs/guests/placement.md.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PlacementOptions {
     /// hail for the built-in allocator, or the name of a program in the master's allocator_dir. Nodes that an operation needs and
@@ -12483,7 +12483,7 @@ pub struct ExpectedChanges {
     #[prost(bool, tag = "2")]
     pub restarts: bool,
 }
-/// The desired state of an instance; see docs/desired-state.md. Whatever is unset, including the keys that a map or a device
+/// The desired state of an instance; see docs/automation/desired-state.md. Whatever is unset, including the keys that a map or a device
 /// omits, is neither compared nor changed, and gets its default in a new instance.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InstanceDescription {
@@ -20805,7 +20805,7 @@ pub struct SetTargetRequest {
     /// mail, webhook or heartbeat adds a target. Empty changes an existing one.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
-    /// See docs/notifications.md. An empty value restores the default.
+    /// See docs/monitoring/problems.md. An empty value restores the default.
     #[prost(map = "string, string", tag = "3")]
     pub settings: ::std::collections::HashMap<
         ::prost::alloc::string::String,
@@ -23170,7 +23170,7 @@ pub struct JobFilter {
     pub uuid: ::prost::alloc::string::String,
     #[prost(uint32, tag = "2")]
     pub priority: u32,
-    /// A JSON list, as in docs/job-filters.md.
+    /// A JSON list, as in docs/cluster/job-filters.md.
     #[prost(string, tag = "3")]
     pub predicates: ::prost::alloc::string::String,
     /// ACCEPT, PAUSE, REJECT, CONTINUE, or for example RATE_LIMIT 2.

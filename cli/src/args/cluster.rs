@@ -48,7 +48,7 @@ pub(crate) enum ClusterVerb {
     Verify(VerifyFlags),
     /// Run only verify's checks of disk files and replicas
     VerifyDisks(AsJson),
-    /// Plan moves that mend violations and even out the nodes, show them, and run them as jobs
+    /// Plan moves that repair violations and even out the nodes, show them, and run them as jobs
     #[command(after_help = "With --dry-run or --from, the plan is only shown.
 
 Examples:

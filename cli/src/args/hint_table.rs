@@ -106,7 +106,7 @@ pub(super) const HINTS: &[Hint] = &[
             "--pri-node-tags",
             "--sec-node-tags",
         ],
-        "specify one instance and its OS definition: `gnt-instance reinstall -o debian web1`",
+        "specify one instance and its OS definition: `gnt-instance reinstall -o debian13 web1`",
     ),
     (
         &["instance remove"],

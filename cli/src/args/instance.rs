@@ -57,7 +57,7 @@ pub(crate) enum InstanceOperation {
   gnt-instance add -t mirror -s 20G -m 2G -p 2 -o debian13 \
       --net 0:network=lan,ip=pool --ssh-key ~/.ssh/id_ed25519.pub web2
   gnt-instance add -t file -n node1 --disk 0:size=10G --disk 1:size=50G \
-      --net 0:link=br0 -B memory=2G -o debian db1")]
+      --net 0:link=br0 -B memory=2G -o debian13 db1")]
     Add {
         #[command(flatten)]
         new: Box<NewInstance>,
@@ -133,7 +133,7 @@ pub(crate) enum InstanceOperation {
     },
     /// Create the instances that a JSON file describes, with one job for each
     #[command(after_help = r#"Example of a file:
-  [{"instance_name": "web1", "os_type": "debian",
+  [{"instance_name": "web1", "os_type": "debian13",
     "disk_template": "file", "disks": [{"size": "10G"}]}]"#)]
     BatchCreate {
         /// A list of objects with the remote API's parameters of a new instance; - reads standard input

@@ -90,7 +90,7 @@ pub(crate) struct SourceFlags {
 pub(crate) struct BalanceFlags {
     #[command(flatten)]
     pub(crate) source: SourceFlags,
-    /// Only mend overfull nodes, N+1 and broken rules
+    /// Only repair overfull nodes, N+1 and broken rules
     #[arg(long)]
     pub(crate) only_violations: bool,
     /// Also even out the measured CPU load of the last 15 minutes

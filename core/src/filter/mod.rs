@@ -1,4 +1,4 @@
-//! The filter language of `gnt ... list -F`, of the remote API and of node rules, as `docs/reference/filters.md` describes it.
+//! The filter language of `gnt ... list -F`, of the remote API and of node rules, as `docs/reference/command-line.md` describes it.
 //!
 //! The text form and the API's JSON list form parse into one tree, which is evaluated against the [`Value`]s of a row.
 

@@ -131,7 +131,7 @@ impl v1::Event {
         }
     }
 
-    /// Returns the form that docs/monitoring/events.md promises.
+    /// Returns the form that docs/monitoring/problems.md promises.
     pub fn json(&self) -> Value {
         let mut value = match &self.kind {
             Some(Kind::ProblemOpened(it) | Kind::ProblemWorsened(it) | Kind::ProblemClosed(it)) => {

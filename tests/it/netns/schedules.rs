@@ -1,4 +1,4 @@
-//! The failure schedules of `docs/cluster/high-availability.md`, by their numbers, with a real guest.
+//! The failure scenarios of `docs/internals/recovery-scenarios.md`, by their numbers, with a real guest.
 
 use std::{
     fs, thread,

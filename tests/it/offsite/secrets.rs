@@ -5,7 +5,7 @@ use std::{fs, process::Command};
 use super::vault::{Vault, has_fuse, use_restic_0_18};
 use crate::{backups::create, harness::cluster::Cluster};
 
-const MANUAL: &str = include_str!("../../../docs/backup/offsite-backups.md");
+const MANUAL: &str = include_str!("../../../docs/cluster/upgrading.md");
 
 #[test]
 fn a_key_arrives_exactly_or_is_refused_and_an_altered_one_still_opens_its_repository() {

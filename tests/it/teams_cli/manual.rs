@@ -11,7 +11,7 @@ fn the_manual_sets_up_a_second_team_in_at_most_six_commands() {
     let cluster = Cluster::up(1);
     cluster.os(1, "debian13", "exit 0");
     cluster.ok("instance add -t diskless -o none foreign");
-    std::fs::write(cluster.dir().join("alice.password"), "correct horse\n").unwrap();
+    std::fs::write(cluster.dir().join("bob.password"), "correct horse\n").unwrap();
     let shell = |lines: &str| {
         let mut shell = Command::new("sh");
         shell.args(["-ec", lines]).current_dir(cluster.dir()).env("MUSTER_SOCKET", cluster.socket());
@@ -19,6 +19,6 @@ fn the_manual_sets_up_a_second_team_in_at_most_six_commands() {
         run(shell).exits(0)
     };
     shell(block);
-    let listed = shell("MUSTER_TOKEN_FILE=alice.token gnt-instance list --no-headers -o name,project");
+    let listed = shell("MUSTER_TOKEN_FILE=bob.token gnt-instance list --no-headers -o name,project");
     assert_eq!(listed.stdout, "shop1 shop\n");
 }

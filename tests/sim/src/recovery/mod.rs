@@ -3,7 +3,7 @@
 //!
 //! - `world`: one seed's state, and its loop. `ledger`: the acknowledged writes, and the checks after every event.
 //! - `host`, `calls`: a model of the node daemon and QEMU. `master`: elections, and the shell around the real code.
-//! - `schedules`: the 18 failure schedules of `docs/cluster/high-availability.md`. `chaos`: random faults.
+//! - `schedules`: the 18 failure scenarios of `docs/internals/recovery-scenarios.md`. `chaos`: random faults.
 
 mod calls;
 mod chaos;
