@@ -251,7 +251,8 @@ password=$(od -An -N6 -tx1 /dev/urandom | tr -d ' \n')
 mkdir -p "$dir/web"
 rm -f "$dir/web/users"
 printf 'listen = "%s"\nusers = "%s"\nstate_dir = "%s"\n' "$address" "$dir/web/users" "$dir/web" >"$dir/web/web.toml"
-echo "$password" | gnt-web user add --config "$dir/web/web.toml" --rights admin admin >/dev/null
+echo "$password" | gnt-user add --password-stdin admin >/dev/null
+gnt-grant add --user admin --role admin >/dev/null
 # By this variable it is known as a part of the cluster, and ends with it.
 MUSTER_DEVCLUSTER=$dir setsid muster-web --config "$dir/web/web.toml" >"$dir/web/log" 2>&1 </dev/null &
 wait_for "the console" grep -qs serving "$dir/web/log"
@@ -270,7 +271,7 @@ To use it in this shell:
     gnt-job info 5                 the output of each script on each node in job 5
     gnt-hooks list                 which scripts would run where, and which are skipped and why
     gnt-cluster verify             check everything
-    gnt --help                     all commands; README.md lists the manual's pages
+    gnt --help                     all commands; docs/README.md is the manual's index
     muster-devcluster kill node2   break something (pause, resume, start)
 
 To stop it:

@@ -178,7 +178,7 @@ pub(crate) enum Group {
     /// API tokens: create, list and revoke them
     #[command(subcommand)]
     Token(token::ApiTokenVerb),
-    /// The web console on this host: add, list and remove its users
+    /// The web console on this host: start it, and edit its users file
     #[command(subcommand)]
     Web(WebVerb),
     /// Moving in from Ganeti, and the import of OVA and OVF packages

@@ -10,7 +10,12 @@ use super::ListFlags;
 /// Verbs of `gnt-web`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum WebVerb {
-    /// Manage the users of this host's web console and remote API
+    /// Enable and start the web console on this host, and print its URL
+    #[command(
+        after_help = "Without /etc/muster/web.toml, it creates one that listens on all IPv4\naddresses. Add users with `gnt-user add` and `gnt-grant add`."
+    )]
+    Start,
+    /// Manage this host's users file, which is for sites that come from Ganeti
     #[command(subcommand)]
     User(UserVerb),
 }
@@ -19,7 +24,7 @@ pub(crate) enum WebVerb {
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserVerb {
     /// Add a user, and prompt for the password; the first user also starts the console
-    #[command(after_help = "Example: gnt-web user add --rights write alice")]
+    #[command(after_help = "Example: gnt-web user add --rights write billing")]
     Add {
         /// The user's name
         #[arg(value_name = "USER", value_parser = new_name)]

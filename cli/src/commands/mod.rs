@@ -101,6 +101,7 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         Group::User(verb) => user::run(&connection, verb).await,
         Group::Grant(verb) => grant::run(&connection, verb).await,
         Group::Token(verb) => token::run(&connection, verb).await,
+        Group::Web(WebVerb::Start) => web_start::run().await,
         Group::Web(WebVerb::User(verb)) => web_users::run(verb).await,
         Group::Program(ProgramVerb::Completions { shell, command }) => {
             print(&completions::script(shell, command.as_deref())?)

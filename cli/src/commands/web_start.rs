@@ -1,7 +1,7 @@
-//! The start of the web console when a host gets its first user.
+//! Implementation of `gnt-web start`. The first user of the users file starts the console too.
 
 use std::{
-    net::{Ipv4Addr, TcpListener},
+    net::{Ipv4Addr, SocketAddr, TcpListener},
     path::Path,
     process::Stdio,
     time::Duration,
@@ -14,21 +14,44 @@ use muster_host::{
 };
 use tokio::{process::Command, time::timeout};
 
-use crate::{exit::Failure, output::note};
+use crate::{
+    exit::Failure,
+    output::{note, print},
+};
 
 const UNIT: &str = "muster-web.service";
 /// Longer than the unit's own limit for a start.
 const SYSTEMCTL_LIMIT: Duration = Duration::from_secs(120);
 
+/// Enables and starts the unit. A console that runs already keeps its configuration.
+pub(super) async fn run() -> Result<(), Failure> {
+    let refused = |why: String| Failure::Refused(format!("cannot start the console: {why}"));
+    if !has_unit().await {
+        return Err(refused(format!(
+            "this host does not run systemd, or has no {UNIT}; install the unit, or run muster-web yourself"
+        )));
+    }
+    let urls = if systemctl(&["is-active"]).await.is_ok() {
+        systemctl(&["enable"]).await.map_err(refused)?;
+        urls(WebConfig::load(None).map_err(|error| refused(error_chain(&error)))?.listen)
+    } else {
+        enable().await.map_err(refused)?
+    };
+    print(&format!("the console is at {}\n", urls.join(" and ")))
+}
+
+async fn has_unit() -> bool {
+    systemd::is_booted() && systemctl(&["cat"]).await.is_ok()
+}
+
 /// Enables and starts the unit, unless it is running or this host has none.
-pub(super) async fn start() -> Result<(), Failure> {
-    let can_start = systemd::is_booted() && systemctl(&["cat"]).await.is_ok();
-    if !can_start || systemctl(&["is-active"]).await.is_ok() {
+pub(super) async fn start_for_first_user() -> Result<(), Failure> {
+    if !has_unit().await || systemctl(&["is-active"]).await.is_ok() {
         return Ok(());
     }
     let urls = enable().await.map_err(|why| {
         Failure::Refused(format!(
-            "the user was added, but the console did not start: {why}; then run systemctl enable --now {UNIT}"
+            "the user was added, but the console did not start: {why}; then run gnt-web start"
         ))
     })?;
     note(&format!("the console is at {}", urls.join(" and ")));
@@ -51,10 +74,14 @@ async fn enable() -> Result<Vec<String>, String> {
     systemctl(&["enable", "--now"])
         .await
         .map_err(|why| format!("{why}; fix the cause that journalctl -u {UNIT} shows"))?;
+    Ok(urls(listen))
+}
+
+fn urls(listen: SocketAddr) -> Vec<String> {
     let own = addresses::list().unwrap_or_default().into_iter().map(|address| address.ip);
     let own = own.filter(|ip| listen.ip().is_unspecified() && ip.is_ipv4());
     let urls: Vec<String> = own.map(|ip| format!("https://{ip}:{}", listen.port())).collect();
-    Ok(if urls.is_empty() { vec![format!("https://{listen}")] } else { urls })
+    if urls.is_empty() { vec![format!("https://{listen}")] } else { urls }
 }
 
 async fn systemctl(arguments: &[&str]) -> Result<(), String> {

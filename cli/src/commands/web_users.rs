@@ -38,7 +38,11 @@ pub(super) async fn run(verb: UserVerb) -> Result<(), Failure> {
             print(&format!("added user {name} with {} rights\n", rights.as_str()))?;
             note_admin(Some(rights));
             // Another configuration file is not the unit's.
-            if is_first && !no_start && host.config.is_none() { web_start::start().await } else { Ok(()) }
+            if is_first && !no_start && host.config.is_none() {
+                web_start::start_for_first_user().await
+            } else {
+                Ok(())
+            }
         }
         UserVerb::Modify { name, rights, password, password_file, host } => {
             let path = config(&host)?.users;

@@ -31,6 +31,8 @@ on 1 'systemd-run --unit=rapi python3 -m http.server 5080'
 wait_for on 1 'ss -ltn | grep :5080'
 fails on 1 'echo secret | gnt web user add alice' 2>refused
 grep 'the user was added, but the console did not start: cannot listen on 0.0.0.0:5080' refused
+fails on 1 'gnt web start' 2>refused
+grep 'cannot start the console: cannot listen on 0.0.0.0:5080' refused
 fails on 1 'systemctl is-enabled muster-web'
 
 : "A host that was set up by hand keeps its choice of daemons."

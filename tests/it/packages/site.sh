@@ -47,7 +47,7 @@ token=
 while read -r line <&3; do
     case $line in
     *' join') echo "$token" | typed "$line" ;;
-    *' user add '*) printf '%s\n' "$password" "$password" | typed "$line" ;;
+    *'gnt-user add '*) printf '%s\n' "$password" "$password" | typed "$line" ;;
     *) typed "$line" </dev/null ;;
     esac
     token=$(grep -o 'muster1:[0-9a-f.:]*' screen) || true
@@ -55,7 +55,8 @@ done 3<commands
 grep 'https://192.0.2.11:5080' screen
 [ "$(on 1 'gnt-node list --no-headers --separator=, -o name,pip,master_candidate' | xargs)" = \
     'node1,192.0.2.11,Y node2,192.0.2.12,Y node3,192.0.2.13,Y' ]
-[ "$(for n in 1 2 3; do on $n 'ls /etc/muster'; done | xargs)" = 'web-users web.toml' ]
+[ "$(for n in 1 2 3; do on $n 'ls /etc/muster'; done | xargs)" = web.toml ]
+on 1 'gnt-web start' | grep 'https://192.0.2.11:5080'
 is_healthy
 
 : "The console accepts the login from another host."
