@@ -1,4 +1,4 @@
-//! Arguments of `gnt-web`, which works on this host's files and needs no master.
+//! Arguments of `gnt-web`, which works on this host's files and units, and needs no master.
 
 use std::path::PathBuf;
 

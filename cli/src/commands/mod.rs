@@ -57,6 +57,7 @@ mod tag_files;
 mod tags;
 mod token;
 mod user;
+mod user_namesakes;
 mod verify;
 mod watcher;
 mod web_start;
@@ -102,7 +103,7 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         Group::Grant(verb) => grant::run(&connection, verb).await,
         Group::Token(verb) => token::run(&connection, verb).await,
         Group::Web(WebVerb::Start) => web_start::run().await,
-        Group::Web(WebVerb::User(verb)) => web_users::run(verb).await,
+        Group::Web(WebVerb::User(verb)) => web_users::run(&connection, verb).await,
         Group::Program(ProgramVerb::Completions { shell, command }) => {
             print(&completions::script(shell, command.as_deref())?)
         }

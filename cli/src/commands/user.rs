@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::{
     operation::{self, OperationBatch},
+    user_namesakes,
     web_users::new_password,
 };
 use crate::{
@@ -76,6 +77,8 @@ pub(super) fn asked(verb: UserVerb) -> Result<Option<OperationBatch>, Failure> {
 fn batch(verb: UserOperation) -> Result<OperationBatch, Failure> {
     Ok(match verb {
         UserOperation::Add { name, groups, password_stdin, no_password, operation } => {
+            // Before the prompt, at which the command can still be interrupted.
+            user_namesakes::warn_if_in_file(&name);
             if !password_stdin && !no_password {
                 require_terminal("--password-stdin or --no-password")?;
             }

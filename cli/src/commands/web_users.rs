@@ -13,9 +13,9 @@ use muster_host::{
 };
 use muster_proto::transport::group_id;
 
-use super::web_start;
+use super::{user_namesakes, web_start};
 use crate::{
-    args::{ListFlags, UserVerb, WebFlags},
+    args::{ConnectionFlags, ListFlags, UserVerb, WebFlags},
     exit::Failure,
     output::{
         fields::{Field, Value, field, select},
@@ -31,12 +31,14 @@ const FIELDS: &[Field<Row>] = &[
     field("scheme", "Scheme", |(_, user): &Row| Value::text(user.password.scheme())),
 ];
 
-pub(super) async fn run(verb: UserVerb) -> Result<(), Failure> {
+pub(super) async fn run(connection: &ConnectionFlags, verb: UserVerb) -> Result<(), Failure> {
     match verb {
         UserVerb::Add { name, rights, password_file, no_start, host } => {
-            let is_first = add(&config(&host)?.users, &name, rights, password_file.as_deref())?;
+            let path = config(&host)?.users;
+            let is_first = add(&path, &name, rights, password_file.as_deref())?;
             print(&format!("added user {name} with {} rights\n", rights.as_str()))?;
             note_admin(Some(rights));
+            user_namesakes::warn_if_stored(connection, &name, &path).await;
             // Another configuration file is not the unit's.
             if is_first && !no_start && host.config.is_none() {
                 web_start::start_for_first_user().await

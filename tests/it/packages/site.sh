@@ -65,6 +65,16 @@ on 2 "curl -sSfk -c cookies -H 'Sec-Fetch-Site: same-origin' -d name=alice --dat
 shows_nodes() { on 2 'curl -sSfk -b cookies https://192.0.2.11:5080/console/nodes' | grep -c node3; }
 shows_nodes
 
+: "A stored user that hides one of the users file gets a warning, and its advice ends the lockout."
+bob() { on 2 "curl -sSfk -u bob:$1 https://192.0.2.11:5080/2/info"; }
+on 1 'echo old | gnt-web user add bob'
+bob old
+on 1 'echo new | gnt-user add --password-stdin bob 2>&1' >warned
+grep 'warning: the stored user bob hides the entry of that name in /etc/muster/web-users' warned
+on 1 "gnt-grant add --user bob --role reader; $(sed -n 's/.*until you run //p' warned)"
+bob new
+on 1 'gnt-user remove -f bob'
+
 : "A guest runs, and a hook denies the page's last command."
 section 'Trying it out' >commands
 sed '$d' commands | while read -r line; do typed "$line" </dev/null; done

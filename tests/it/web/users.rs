@@ -66,3 +66,17 @@ fn users_are_added_changed_listed_and_removed_beside_existing_ones() {
     }
     assert_eq!(fs::read(&file).unwrap(), before);
 }
+
+#[test]
+fn an_entry_that_a_stored_user_hides_gets_a_warning_unless_there_is_no_master() {
+    let cluster = Cluster::up(1);
+    let _web = serve(&cluster, "");
+    cluster.ok("user add --no-password alice");
+    user(&cluster, "add bob", "secret").exits(0).does_not_say("warning");
+    user(&cluster, "add alice", "secret")
+        .exits(0)
+        .says(&["warning: the stored user alice hides", "web/users"]);
+    user(&cluster, "remove alice", "").exits(0);
+    cluster.devcluster(&["kill", "master"]).exits(0);
+    user(&cluster, "add alice", "secret").exits(0).does_not_say("warning");
+}
