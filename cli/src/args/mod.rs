@@ -326,6 +326,8 @@ fn utf8_check(argv: &[OsString]) -> Result<(), clap::Error> {
 }
 
 #[cfg(test)]
+mod command_reference;
+#[cfg(test)]
 mod docs_tests;
 #[cfg(test)]
 mod tests;

@@ -106,7 +106,7 @@ pub(crate) enum NodeOperation {
     Maintenance(MaintenanceVerb),
     /// Declare an unreachable node lost now, so that its instances with on_failure=recover are recovered
     #[command(
-        after_help = "Returns once the node is marked lost; gnt-cluster watcher info shows the recovery."
+        after_help = "Returns once the node is marked lost. Follow the recovery with gnt-cluster watcher info."
     )]
     Recover {
         /// The node

@@ -8,6 +8,7 @@ use super::files::{nothing_found, read, sources, top};
 
 const PAGE_LINES_MAX: usize = 320;
 const GENERATED_PAGE: &str = "docs/hooks/reference.md";
+const COMMAND_PAGES: &str = "docs/reference/commands/";
 const GENERATED_LINES_MAX: usize = 1_600;
 const ARCHITECTURE_WORDS_MAX: usize = 650;
 /// Created by builds and tests, so absent from a fresh checkout.
@@ -128,8 +129,9 @@ fn the_readme_links_to_every_page() {
 #[test]
 fn pages_are_short() {
     // The changelog gains a section with each version.
-    let pages =
-        sources("md").into_iter().filter(|page| page.path != GENERATED_PAGE && page.path != "CHANGELOG.md");
+    let is_exempt =
+        |path: &str| [GENERATED_PAGE, "CHANGELOG.md"].contains(&path) || path.starts_with(COMMAND_PAGES);
+    let pages = sources("md").into_iter().filter(|page| !is_exempt(&page.path));
     let long = pages.filter(|page| page.text.lines().count() > PAGE_LINES_MAX);
     nothing_found(&long.map(|page| page.path).collect::<Vec<_>>());
     assert!(read(GENERATED_PAGE).lines().count() <= GENERATED_LINES_MAX);
