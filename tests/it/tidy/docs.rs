@@ -106,24 +106,61 @@ fn broken_links_and_paths_are_found() {
     );
 }
 
+/// Covers comments and messages alike. In the package, a message's path is below `/usr/share/doc/muster`.
 #[test]
 fn code_cites_pages_that_exist() {
     let mut found = Vec::new();
-    for source in ["rs", "sh", "toml", "proto"].into_iter().flat_map(sources) {
-        let lines = source.text.lines().filter(|line| line.contains("docs/") && !line.contains('"'));
-        let pages = lines.flat_map(repository_paths).filter(|path| path.starts_with("docs"));
-        let missing = pages.filter(|page| !top().join(page).exists());
-        found.extend(missing.map(|page| format!("{}: no such page {}", source.path, page.display())));
+    for source in
+        ["rs", "sh", "toml", "proto", "py", "postinst", "service", "txt", "yml"].into_iter().flat_map(sources)
+    {
+        // These name missing pages on purpose, or the pages of old releases.
+        if ["tests/it/tidy/docs.rs", "tests/releases/interface.py"].contains(&source.path.as_str()) {
+            continue;
+        }
+        for word in source.text.split(|c: char| !c.is_alphanumeric() && !"/.-_".contains(c)) {
+            let Some(page) = word.find("docs/").map(|start| word[start..].trim_end_matches('.')) else {
+                continue;
+            };
+            if page.ends_with(".md") && !top().join(page).exists() {
+                found.push(format!("{}: no such page {page}", source.path));
+            }
+        }
     }
     nothing_found(&found);
 }
 
+/// The index also gives the book its chapters. The pages beside a listed `README.md` follow that one.
 #[test]
-fn the_readme_links_to_every_page() {
-    let links = links(&read("README.md"));
-    let pages = sources("md").into_iter().map(|page| page.path);
-    let manual = pages.filter(|page| page.starts_with("docs/") && !page.starts_with("docs/internals/adr/"));
-    nothing_found(&manual.filter(|page| !links.contains(page)).collect::<Vec<_>>());
+fn the_index_links_to_every_page() {
+    let links = links(&read("docs/README.md"));
+    let mut missing = Vec::new();
+    for source in sources("md") {
+        let Some(page) = source.path.strip_prefix("docs/") else { continue };
+        let Some((folder, _)) = page.rsplit_once('/') else {
+            assert_eq!(page, "README.md", "put the page into the folder of its subject");
+            continue;
+        };
+        if !links.iter().any(|link| link == page || *link == format!("{folder}/README.md")) {
+            missing.push(source.path);
+        }
+    }
+    nothing_found(&missing);
+}
+
+#[test]
+fn old_releases_appear_only_under_upgrading() {
+    // Figures name the release that was measured, and a decision record the state that it started from.
+    let exempt = ["docs/cluster/upgrading", "docs/reference/performance.md", "docs/internals/"];
+    let mut found = Vec::new();
+    for page in sources("md") {
+        if !page.path.starts_with("docs/") || exempt.iter().any(|prefix| page.path.starts_with(prefix)) {
+            continue;
+        }
+        let words = page.text.split(|c: char| !c.is_ascii_digit() && c != '.');
+        let old = words.filter(|word| ["0.1.0", "0.2.0", "0.3.0"].contains(&word.trim_end_matches('.')));
+        found.extend(old.map(|release| format!("{}: {release}", page.path)));
+    }
+    nothing_found(&found);
 }
 
 #[test]
