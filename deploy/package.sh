@@ -45,7 +45,8 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 mkdir -p "${out:-$target/debian}" "$work/muster"
-cp -R deploy docs proto/proto README.md CHANGELOG.md deploy/debian "$work/muster"
+cp -R deploy proto/proto CHANGELOG.md deploy/debian "$work/muster"
+deploy/book.sh "$work/muster/manual" >/dev/null
 ln -s "$programs" "$work/muster/programs"
 cargo tree --locked "$@" --edges normal --prefix none --no-dedupe --format '{p}: {l}' >"$work/crates"
 grep -v -e '(/' -e '^$' "$work/crates" | sort -u >"$work/muster/crate-licenses"
