@@ -70,6 +70,7 @@ impl Reloader {
             ganeti_opcodes: changes.merge("ganeti_opcodes", Applied, &old.ganeti_opcodes, new.ganeti_opcodes),
             novnc_dir: changes.merge("novnc_dir", Applied, &old.novnc_dir, new.novnc_dir),
             xterm_dir: changes.merge("xterm_dir", Applied, &old.xterm_dir, new.xterm_dir),
+            manual_dir: changes.merge("manual_dir", Applied, &old.manual_dir, new.manual_dir),
             log: changes.merge("log", Applied, &old.log, new.log),
             listen: changes.merge("listen", NeedsRestart, &old.listen, new.listen),
             master: changes.merge("master", NeedsRestart, &old.master, new.master),

@@ -31,6 +31,8 @@ pub struct WebConfig {
     /// The directories of noVNC and xterm.js. Either may be missing.
     pub novnc_dir: PathBuf,
     pub xterm_dir: PathBuf,
+    /// The built manual, which may be missing too.
+    pub manual_dir: PathBuf,
     /// Where the master is, and what it knows this program by, when it is not on this host.
     pub master: Option<String>,
     pub cert: Option<PathBuf>,
@@ -49,6 +51,7 @@ impl Default for WebConfig {
             log: None,
             novnc_dir: "/usr/share/novnc".into(),
             xterm_dir: "/usr/share/nodejs/xterm".into(),
+            manual_dir: "/usr/share/doc/muster/html".into(),
             master: None,
             cert: None,
             key: None,

@@ -65,6 +65,10 @@ on 2 "curl -sSfk -c cookies -H 'Sec-Fetch-Site: same-origin' -d name=alice --dat
 shows_nodes() { on 2 'curl -sSfk -b cookies https://192.0.2.11:5080/console/nodes' | grep -c node3; }
 shows_nodes
 
+: "The console's help leads to the packaged book, and the paths in the package's messages exist."
+on 2 'curl -sSfkL -b cookies https://192.0.2.11:5080/console/help/nodes' | grep -c '<title>Nodes - The Muster manual'
+on 1 'ls $(grep -o "/usr/share/doc/[a-z/-]*.md" /var/lib/dpkg/info/muster.postinst)'
+
 : "A stored user that hides one of the users file gets a warning, and its advice ends the lockout."
 bob() { on 2 "curl -sSfk -u bob:$1 https://192.0.2.11:5080/2/info"; }
 on 1 'echo old | gnt-web user add bob'

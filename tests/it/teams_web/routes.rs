@@ -64,7 +64,10 @@ impl Rule {
         ];
         let path =
             self.pattern.replace("help/**", "help/nodes").replace("upload-image", "upload-image?name=x");
-        let path = path.replace("**", "xterm.css").replace("*/*", "0/icon.svg");
+        let path = path
+            .replace("manual/**", "manual/index.html")
+            .replace("**", "xterm.css")
+            .replace("*/*", "0/icon.svg");
         names
             .iter()
             .fold(path, |path, (kind, name)| path.replace(&format!("{kind}/*"), &format!("{kind}/{name}")))

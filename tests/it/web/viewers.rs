@@ -28,7 +28,11 @@ pub(crate) fn serve_with_viewers(cluster: &Cluster) -> Web {
         std::env::var_os("MUSTER_TEST_VIEWERS").map_or(tests_dir().join(".cache/viewers"), PathBuf::from);
     let [novnc, xterm] = ["novnc", "nodejs/xterm"].map(|it| root.join("usr/share").join(it));
     assert!(novnc.exists(), "{novnc:?} is missing: run deploy/prepare.sh tests");
-    serve(cluster, &format!("novnc_dir = {novnc:?}\nxterm_dir = {xterm:?}"))
+    // A stand-in for the book, which has none of the pages that the help links lead to.
+    let manual = cluster.dir().join("manual");
+    fs::create_dir_all(&manual).unwrap();
+    fs::write(manual.join("index.html"), "").unwrap();
+    serve(cluster, &format!("novnc_dir = {novnc:?}\nxterm_dir = {xterm:?}\nmanual_dir = {manual:?}"))
 }
 
 fn lit_pixels(browser: &Browser) -> u64 {

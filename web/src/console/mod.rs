@@ -12,11 +12,12 @@
 //! | `actions` | the table of operations, with their forms |
 //! | `pages` | one file for each page |
 //! | `live` | server-sent updates of pages |
-//! | `guest` | screens and serial consoles |
+//! | `guest`, `book` | screens and serial consoles; the built manual |
 //! | `login`, `sso`, `routes`, `router` | authentication, the route table, origin checks and dispatch |
 
 mod actions;
 mod assets;
+mod book;
 mod data;
 mod guest;
 mod live;

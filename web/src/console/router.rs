@@ -11,10 +11,11 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     actions, assets,
+    book::Book,
     guest::{Device, Guests},
     live::{self, Live},
     login::{self, value_of},
-    pages::Pages,
+    pages::{Pages, help},
     request::{Values, address},
     rights::{Rights, Roles},
     routes,
@@ -67,13 +68,25 @@ pub(crate) struct Console {
     pages: Arc<Pages>,
     live: Arc<Live>,
     guests: Guests,
+    settings: Settings,
 }
 
 impl Console {
     pub(crate) fn new(auth: Arc<Authenticator>, settings: Settings) -> Arc<Self> {
         let pages = Arc::new(Pages::new(auth.gateway.clone()));
         let live = Live::start(auth.gateway.clone(), pages.clone());
-        Arc::new(Self { auth, sessions: Sessions::default(), pages, live, guests: Guests::new(settings) })
+        Arc::new(Self {
+            auth,
+            sessions: Sessions::default(),
+            pages,
+            live,
+            guests: Guests::new(settings.clone()),
+            settings,
+        })
+    }
+
+    fn book(&self) -> Book {
+        Book(self.settings.borrow().config.manual_dir.clone())
     }
 
     pub(crate) async fn answer(
@@ -208,6 +221,10 @@ impl Console {
                 user.connect(&self.auth.gateway).await?;
                 self.guests.vendor().file(file).await
             }
+            ["manual", file @ ..] => {
+                user.connect(&self.auth.gateway).await?;
+                self.book().file(file).await
+            }
             _ => Box::pin(self.dispatch(head, user, path, values)).await,
         }
     }
@@ -220,6 +237,12 @@ impl Console {
         values: Values,
     ) -> Result<Response<Body>, Refusal> {
         let mut visit = self.pages.request(user, values).await?;
+        // The built-in pages are for a host without the book. A browser keeps the link's section across the redirect.
+        if let ["help", name @ ..] = path
+            && let Some(address) = help::path_of(name).and_then(|page| self.book().address_of(page))
+        {
+            return Ok(redirect(&address, None));
+        }
         let asked = head.uri.path_and_query().map_or("", |it| it.as_str());
         let device = path.get(2).copied().and_then(Device::named);
         if let (["instances", name, ..], Some(_)) = (path, device) {

@@ -35,6 +35,7 @@ const GET: &[&str] = &[
     "live",
     "login",
     "maintenance",
+    "manual/**",
     "networks",
     "networks/*",
     "nodes",

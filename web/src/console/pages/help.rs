@@ -1,4 +1,4 @@
-//! The parts of the manual that the help links lead to. They are embedded, so they match this release and need no network.
+//! The parts of the manual that the help links lead to. They are embedded for hosts without the built manual.
 
 use maud::{PreEscaped, html};
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
@@ -44,12 +44,24 @@ const PAGES: &[Embedded] = manual! {
     "teams" => "access/teams",
 };
 
-pub(super) fn page(path: &[&str]) -> Result<Page, Refusal> {
-    let name = path.join("/");
-    let page = PAGES.iter().find(|page| page.name == name).ok_or_else(Refusal::not_found)?;
+fn find(name: &[&str]) -> Option<&'static Embedded> {
+    let name = name.join("/");
+    PAGES.iter().find(|page| page.name == name)
+}
+
+/// Returns the path below `docs` of the page at `/console/help/NAME`, without its extension.
+pub(crate) fn path_of(name: &[&str]) -> Option<&'static str> {
+    find(name).map(|page| page.path)
+}
+
+pub(super) fn page(name: &[&str]) -> Result<Page, Refusal> {
+    let page = find(name).ok_or_else(Refusal::not_found)?;
     let content = html! {
         article .manual { (PreEscaped(render(page.path, page.text))) }
-        p .more { "The whole manual is in " code { "/usr/share/doc/muster/docs" } " on each node." }
+        p .more {
+            "The whole manual is in the directory " code { "docs" } " of Muster's source. To read and search it here, build it with "
+            code { "deploy/book.sh" } " and set " code { "manual_dir" } " in " code { "web.toml" } ", or install the package."
+        }
     };
     Ok(Page::still(Tab::HELP.title, Tab::HELP, content))
 }

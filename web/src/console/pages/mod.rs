@@ -6,7 +6,7 @@ mod audit;
 mod backups;
 mod balance;
 mod hardware;
-mod help;
+pub(super) mod help;
 mod hooks;
 mod images;
 mod instance;
