@@ -13,6 +13,7 @@
 mod channel;
 mod convergence;
 mod cpu_features;
+mod ganeti_sender;
 mod receive;
 mod send;
 mod switchover;

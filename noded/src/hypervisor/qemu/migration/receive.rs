@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     LOOK_PERIOD, Migrations,
     channel::{has_safe_multifd, port, renew_object, set_capabilities, uri},
+    ganeti_sender::check_sender,
     refused,
 };
 use crate::{
@@ -76,7 +77,7 @@ pub(crate) async fn resume(guest: &Guest) -> Result<(), HypervisorError> {
             | VmStatus::InternalError
             | VmStatus::GuestPanicked
             | VmStatus::Other => {
-                super::takeover::check_sender(guest).await?;
+                check_sender(guest).await?;
                 guest.run_state.resume(&client).await?;
                 break;
             }

@@ -5,11 +5,8 @@
 
 use std::{
     io,
-    os::{
-        fd::AsFd,
-        unix::{fs::MetadataExt, net::UnixStream},
-    },
-    path::{Path, PathBuf},
+    os::{fd::AsFd, unix::net::UnixStream},
+    path::Path,
     time::Duration,
 };
 
@@ -19,11 +16,10 @@ use muster_core::{
     spec::GuestSpec,
 };
 use muster_host::error_chain;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::{Migrations, receiver_output, refused, send::follow};
+use super::{Migrations, ganeti_sender::Sender, receiver_output, refused, send::follow};
 use crate::{
     cancel::Cancel,
     hypervisor::{
@@ -34,11 +30,7 @@ use crate::{
                 migration_state::{self, Migration, Stage},
             },
             lifecycle::shutdown,
-            state::{
-                files::file_error,
-                record::{read_record, write_record},
-                run_state,
-            },
+            state::{files::file_error, record::write_record, run_state},
         },
     },
     progress::ProgressFn,
@@ -49,35 +41,6 @@ use crate::{
 const SETTLE_LIMIT: Duration = Duration::from_secs(30);
 const SETTLE_PERIOD: Duration = Duration::from_millis(5);
 const STREAM: &str = "takeover";
-
-/// The identity of the sender's QMP socket, which Ganeti removes whenever it stops, restarts or moves the guest.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Sender {
-    monitor: PathBuf,
-    identity: Option<(u64, i64, i64)>,
-}
-
-impl Sender {
-    fn at(monitor: &Path) -> Self {
-        Sender {
-            monitor: monitor.to_owned(),
-            identity: monitor.metadata().ok().map(|it| (it.ino(), it.mtime(), it.mtime_nsec())),
-        }
-    }
-}
-
-/// Kills a guest that has not been resumed yet if its sender is gone: its disks may have been written since.
-pub(super) async fn check_sender(guest: &Guest) -> Result<(), HypervisorError> {
-    let known: Option<Sender> = read_record(&guest.files.sender)?;
-    if guest.files.incoming.exists() && known.is_some_and(|known| known != Sender::at(&known.monitor)) {
-        shutdown::killed(guest).await?;
-        return Err(refused(
-            guest,
-            "Ganeti has stopped or moved it during the import, so its memory is discarded",
-        ));
-    }
-    Ok(())
-}
 
 /// Turns on exactly these capabilities. Ganeti sets its own before each migration.
 async fn set_capabilities(guest: &Guest, client: &Qmp, wanted: &[&str]) -> Result<(), HypervisorError> {
