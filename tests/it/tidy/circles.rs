@@ -1,132 +1,134 @@
-//! Modules that use each other can only be read together: a crate's top-level modules form layers.
+//! Modules that use each other can only be read together: the entries of a crate's `src`, and of each folder below, form layers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::files::{Source, sources, top};
+use super::{
+    files::{Source, nothing_found, sources},
+    imports::{Module, imports},
+};
 
-/// Crates with circles: how many modules are in one, and why. The numbers may only go down.
-const CIRCLES: [(&str, usize, &str); 2] = [
-    ("tests/devcluster", 4, "errors name places of the layout; the holder ends what `down` ends"),
-    ("tests/sim", 9, "the simulated world is one state that its parts change"),
+/// The folders within crates whose entries form layers too. Every module may use the items of its folder's `mod.rs`.
+const FOLDERS: [&str; 25] = [
+    "core/src/ops",
+    "core/src/ops/instance",
+    "core/src/ops/instance/parts",
+    "core/src/ops/rules",
+    "master/src/daemon",
+    "master/src/leader",
+    "master/src/leader/events",
+    "master/src/leader/guests",
+    "master/src/leader/health",
+    "master/src/leader/hosts",
+    "master/src/leader/jobs",
+    "master/src/pki",
+    "noded/src/disk_data",
+    "noded/src/hypervisor/qemu",
+    "noded/src/hypervisor/qemu/block",
+    "noded/src/hypervisor/qemu/capture",
+    "noded/src/hypervisor/qemu/devices",
+    "noded/src/hypervisor/qemu/guests",
+    "noded/src/hypervisor/qemu/host",
+    "noded/src/hypervisor/qemu/lifecycle",
+    "noded/src/hypervisor/qemu/migration",
+    "noded/src/hypervisor/qemu/state",
+    "noded/src/jobs",
+    "noded/src/nbd",
+    "noded/src/system",
 ];
 
-/// Directories that only group modules: those within form layers too.
-const GROUPS: [(&str, &str); 3] = [("master", "daemon"), ("master", "leader"), ("master", "pki")];
+/// Operations are composed of each other, whatever their objects. Here they form one layer, between `rules` and `common`.
+const OPS: &str = "core/src/ops";
 
-/// A directory whose modules form layers, counting the paths in all their files.
-const QEMU: &str = "noded/src/hypervisor/qemu/";
+/// Like `mod.rs`, these entries of [`OPS`] belong to the table of operations: all operations use them, and they name single ones.
+const TABLE: [&str; 3] = ["examples", "full_names", "needs"];
 
-/// What each module uses of its own crate.
-type Uses = BTreeMap<String, BTreeSet<String>>;
+/// Folders with circles: how many entries are in one, and why. The numbers may only go down.
+const CIRCLES: [(&str, usize, &str); 4] = [
+    (
+        "client/src",
+        2,
+        "following a job asks whether the master is old, and that question is retried in the same way",
+    ),
+    (
+        "node/src",
+        5,
+        "the agent's parts get the agent; a data certificate's errors are those of the credentials",
+    ),
+    ("tests/devcluster/src", 4, "errors name places of the layout; the holder ends what `down` ends"),
+    ("tests/sim/src", 9, "the simulated world is one state that its parts change"),
+];
+
+/// Maps each entry of a folder to the other entries that it uses.
+type Uses<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 
 #[test]
 fn modules_do_not_use_each_other_in_circles() {
-    let mut crates: BTreeMap<String, Uses> = BTreeMap::new();
-    for source in sources("rs") {
-        if let Some(file) = source.path.strip_prefix(QEMU) {
-            let (module, used) = uses_within_qemu(file, &source);
-            crates.entry(QEMU.to_owned()).or_default().entry(module).or_default().extend(used);
+    let imports = imports(&sources("rs"));
+    let roots = imports.keys().map(String::as_str).filter(|module| module.ends_with("/src"));
+    let mut found = Vec::new();
+    for folder in roots.chain(FOLDERS) {
+        let uses = uses_within(folder, &imports);
+        assert!(!uses.is_empty() || !FOLDERS.contains(&folder), "{folder} has no modules");
+        let in_circles = in_circles(&uses);
+        let allowed = CIRCLES.iter().find(|(known, _, _)| *known == folder).map_or(0, |(_, count, _)| *count);
+        if in_circles.len() != allowed {
+            found.push(format!(
+                "{folder}: {allowed} entries may be in circles, and these are: {in_circles:?}"
+            ));
         }
-        let Some((name, file)) = source.path.split_once("/src/") else { continue };
-        let module = file.split('/').next().unwrap().trim_end_matches(".rs").to_owned();
-        let code: Vec<&str> = source.product_lines().into_iter().map(|(_, line)| line).collect();
-        let code = code.join(" ");
-        let mut used = names_after(&code, "crate::");
-        if !file.contains('/') {
-            used.extend(names_after(&code, "super::"));
-        }
-        used.retain(|used| *used != module);
-        if GROUPS.contains(&(name, &module)) {
-            let file = &file[module.len() + 1..];
-            let inner = file.split('/').next().unwrap().trim_end_matches(".rs").to_owned();
-            let mut used = names_after(&code, &format!("{module}::"));
-            if !file.contains('/') {
-                used.extend(names_after(&code, "super::"));
+    }
+    nothing_found(&found);
+}
+
+#[test]
+fn a_circle_is_found_through_braces_subfolders_and_reexports() {
+    let files = [
+        ("x/src/lib.rs", "mod f;"),
+        ("x/src/f/mod.rs", "pub use a::deep::A;"),
+        ("x/src/f/a/mod.rs", "mod deep;"),
+        ("x/src/f/a/deep.rs", "use super::super::{b::{B, helper}, c};"),
+        ("x/src/f/b.rs", "fn helper() -> crate::f::A {}"),
+        ("x/src/f/c.rs", "// use super::a;"),
+    ];
+    let files =
+        files.map(|(path, text)| Source { path: path.to_owned(), text: text.to_owned(), is_test: false });
+    let imports = imports(&files);
+    assert_eq!(in_circles(&uses_within("x/src/f", &imports)), ["a", "b"]);
+}
+
+fn uses_within<'a>(folder: &str, imports: &'a BTreeMap<Module, BTreeSet<Module>>) -> Uses<'a> {
+    let mut uses = Uses::new();
+    for (module, used) in imports {
+        let Some(entry) = entry_of(folder, module) else { continue };
+        let others = used.iter().filter_map(|used| entry_of(folder, used)).filter(|other| *other != entry);
+        uses.entry(entry).or_default().extend(others);
+    }
+    uses
+}
+
+/// Returns the entry of the folder that a module belongs to.
+fn entry_of<'a>(folder: &str, module: &'a str) -> Option<&'a str> {
+    let entry = module.strip_prefix(folder)?.strip_prefix('/')?.split('/').next()?;
+    if folder != OPS || ["common", "rules"].contains(&entry) {
+        return Some(entry);
+    }
+    if TABLE.contains(&entry) { None } else { Some("operations") }
+}
+
+/// Lists the entries that use themselves by way of others.
+fn in_circles<'a>(uses: &Uses<'a>) -> Vec<&'a str> {
+    let mut found = Vec::new();
+    for (entry, used) in uses {
+        let mut reached = BTreeSet::new();
+        let mut next = Vec::from_iter(used);
+        while let Some(other) = next.pop() {
+            if reached.insert(other) {
+                next.extend(uses.get(other).into_iter().flatten());
             }
-            used.retain(|used| *used != inner);
-            crates.entry(format!("{name}::{module}")).or_default().entry(inner).or_default().extend(used);
         }
-        crates.entry(name.to_owned()).or_default().entry(module).or_default().extend(used);
-    }
-    assert!(crates[QEMU]["mirror"].contains("stack"), "the imports in {QEMU} are not understood");
-    for (name, uses) in &crates {
-        let found: Vec<&String> =
-            uses.keys().filter(|module| reachable(uses, module).contains(*module)).collect();
-        let allowed = CIRCLES.iter().find(|(known, _, _)| known == name).map_or(0, |(_, count, _)| *count);
-        assert_eq!(
-            found.len(),
-            allowed,
-            "modules of {name} in circles: {found:?} (if they are fewer, lower the number)"
-        );
-    }
-}
-
-/// Returns the module of a file in [`QEMU`], and the others that it uses. Items of `mod.rs` count as `mod`.
-fn uses_within_qemu(file: &str, source: &Source) -> (String, Vec<String>) {
-    let module = file.split(['/', '.']).next().unwrap();
-    let code = Vec::from_iter(source.product_lines().into_iter().map(|(_, line)| line)).join(" ");
-    let parts = file.trim_end_matches(".rs").split('/').filter(|part| *part != "mod");
-    let up = if module == "mod" { "self::".to_owned() } else { "super::".repeat(parts.count()) };
-    let exists = |name: &str| top().join(QEMU).join(name).exists();
-    let used = paths(&code).into_iter().filter_map(|path| {
-        let inner = path.strip_prefix(&up).or(path.strip_prefix("crate::hypervisor::qemu::"))?;
-        let name = inner.split("::").next().filter(|name| *name != "super")?;
-        Some(if exists(name) || exists(&format!("{name}.rs")) { name } else { "mod" }.to_owned())
-    });
-    (module.to_owned(), used.filter(|used| used != module).collect())
-}
-
-/// Lists the paths in code, with the braces of imports expanded.
-fn paths(code: &str) -> Vec<String> {
-    let (mut prefixes, mut found) = (Vec::new(), Vec::new());
-    let ends_path = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
-    for piece in code.split_inclusive(ends_path) {
-        let word = piece.trim_end_matches(ends_path);
-        if piece.ends_with("::{") {
-            prefixes.push(word);
-        } else if !word.is_empty() {
-            found.push(prefixes.concat() + word);
-        }
-        if piece.ends_with('}') {
-            prefixes.pop();
+        if reached.contains(entry) {
+            found.push(*entry);
         }
     }
     found
-}
-
-/// The first names of the paths after `prefix`: of one path, or of each in braces.
-fn names_after(code: &str, prefix: &str) -> Vec<String> {
-    let first =
-        |path: &str| path.trim_start().chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
-    let mut names = Vec::new();
-    for rest in code.split(prefix).skip(1) {
-        let Some(list) = rest.strip_prefix('{') else {
-            names.push(first(rest));
-            continue;
-        };
-        let (mut depth, mut outer) = (0, String::new());
-        for c in list.chars() {
-            match c {
-                '{' => depth += 1,
-                '}' if depth == 0 => break,
-                '}' => depth -= 1,
-                _ if depth == 0 => outer.push(c),
-                _ => {}
-            }
-        }
-        names.extend(outer.split(',').map(first));
-    }
-    names
-}
-
-/// All that a module uses, by way of others too.
-fn reachable<'a>(uses: &'a Uses, module: &str) -> BTreeSet<&'a String> {
-    let mut seen = BTreeSet::new();
-    let mut next: Vec<&String> = uses[module].iter().collect();
-    while let Some(module) = next.pop() {
-        if seen.insert(module) {
-            next.extend(uses.get(module).into_iter().flatten());
-        }
-    }
-    seen
 }

@@ -6,6 +6,7 @@ mod docs;
 pub(crate) mod files;
 mod groups;
 pub(crate) mod hook_reference;
+mod imports;
 mod layout;
 mod operations;
 mod parameters;
