@@ -1,5 +1,7 @@
 //! The Debian packages, on hosts that have systemd as PID 1, and the installation with Cargo.
 
+mod manual;
+
 use std::{
     fs,
     path::{Path, PathBuf},

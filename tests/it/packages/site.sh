@@ -2,29 +2,15 @@
 # Three hosts install the packages, run the commands of docs/start/install.md, and go through a site's life with them.
 # shellcheck disable=SC2016 # The hosts expand the variables in their commands.
 set -eux
-: "${MUSTER_LAB_SOURCE:?run this through tests/guest/hosts.sh}"
-trap 'for n in 1 2 3; do on $n "journalctl --no-pager | grep -v job.timing | tail -n 25" >&2 || true; done' EXIT
+# shellcheck source=tests/it/packages/pages.sh
+. "$MUSTER_LAB_SOURCE/tests/it/packages/pages.sh"
 
-# Prints the commands in one section of the page.
-section() { sed -n "/^## $1\$/,/^## /p" "$MUSTER_LAB_SOURCE/docs/start/install.md" | sed -n '/^```$/,/^```$/p' | grep -v '^```'; }
-# Runs a command of the page on the host that its prompt names, on a terminal, with stdin as the keyboard.
-typed() {
-    echo "${1#*# }" >shared/typed
-    status=0
-    on "$(echo "$1" | sed 's/^node\(.\)#.*/\1/')" 'script -qec "bash /mnt/typed" /dev/null' >screen || status=$?
-    cat screen
-    return "$status"
-}
-has_status() { [ "$(on 1 "gnt-instance list --no-headers -o status $1" | tr -d ' ')" = "$2" ]; }
 has_started() { on 2 'grep -qs "GUEST READY" /var/lib/muster/node/qemu/*/console.log'; }
 guest_pid() { on 2 'cat /var/lib/muster/node/qemu/*/pid'; }
 property() { on "$1" "systemctl show --value -p $3 $2"; }
-fails() { if "$@"; then exit 1; fi; }
 is_healthy() { on 1 'gnt-cluster verify'; }
-password='correct horse'
 
 : "Installation starts the daemons."
-install=$(section 'Installing the packages' | grep '^apt ')
 for n in 1 2 3; do
     boot $n
     on $n "cd /mnt; $install -y"
@@ -40,18 +26,10 @@ grep 'name has changed from node1 to other' refused
 on 1 'hostname node1'
 
 : "The cluster and the console take at most ten commands, and no edited file."
-section 'Creating the cluster' >commands
+section docs/start/install.md 'Creating the cluster' >commands
 [ "$(wc -l <commands)" -le 10 ]
 fails grep -v -E '^node[123]# (gnt-[a-z]+|muster-noded) [a-z0-9 -]+$' commands
-token=
-while read -r line <&3; do
-    case $line in
-    *' join') echo "$token" | typed "$line" ;;
-    *'gnt-user add '*) printf '%s\n' "$password" "$password" | typed "$line" ;;
-    *) typed "$line" </dev/null ;;
-    esac
-    token=$(grep -o 'muster1:[0-9a-f.:]*' screen) || true
-done 3<commands
+type_all commands
 grep 'https://192.0.2.11:5080' screen
 [ "$(on 1 'gnt-node list --no-headers --separator=, -o name,pip,master_candidate' | xargs)" = \
     'node1,192.0.2.11,Y node2,192.0.2.12,Y node3,192.0.2.13,Y' ]
@@ -80,10 +58,8 @@ bob new
 on 1 'gnt-user remove -f bob'
 
 : "A guest runs, and a hook denies the page's last command."
-section 'Trying it out' >commands
-sed '$d' commands | while read -r line; do typed "$line" </dev/null; done
-fails typed "$(tail -n 1 commands)" </dev/null
-grep 'denied by hooks on node1' screen
+section docs/start/install.md 'Trying it out' >commands
+type_until_denied commands
 has_status test1 running
 
 : "Hooks can administer the host."

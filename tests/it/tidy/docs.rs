@@ -45,7 +45,12 @@ fn links(text: &str) -> Vec<String> {
 }
 
 fn broken_links(page: &str, text: &str) -> Vec<String> {
-    let dir = top().join(page).parent().unwrap().to_owned();
+    broken_links_in(&top(), page, text)
+}
+
+/// Lists the links of a Markdown page below `root` that lead to no file or heading.
+pub(crate) fn broken_links_in(root: &Path, page: &str, text: &str) -> Vec<String> {
+    let dir = root.join(page).parent().unwrap().to_owned();
     let is_broken = |link: &String| match link.split_once('#') {
         None => !dir.join(link).exists(),
         Some(("", anchor)) => !anchors(text).contains(anchor),

@@ -2,7 +2,7 @@
 //! test. Lists of exceptions may only get shorter.
 
 mod circles;
-mod docs;
+pub(crate) mod docs;
 pub(crate) mod files;
 mod groups;
 pub(crate) mod hook_reference;
