@@ -92,7 +92,7 @@ params! {
     /// SCSI controller for `disk_type=scsi-hd`.
     scsi_controller_type: ScsiController = "lsi", AtStart;
     /// Use of the node's page cache. `none` is direct I/O. `auto` is `none` where the file system supports it, and `writeback`
-    /// elsewhere and for disks that a release before 0.2.0 created.
+    /// elsewhere.
     disk_cache: DiskCache = "auto", AtStart;
     /// Asynchronous I/O interface. `native` needs `disk_cache=none`. With direct I/O, `auto` is `io_uring` where the node
     /// supports it, else `native`; without, it is `threads`.
@@ -102,7 +102,7 @@ params! {
     /// Device model of all NICs.
     nic_type: NicType = "paravirtual", AtStart;
     /// Moves the packet processing of bridged and routed paravirtual NICs into the node's kernel. Empty does so
-    /// where the node supports it, except for NICs that a release before 0.2.0 created.
+    /// where the node supports it.
     vhost_net: Option<bool> = "", AtStart;
     /// Queue pairs of each bridged or routed paravirtual NIC.
     virtio_net_queues: Count<1, 16> = "1", AtStart;
