@@ -1,4 +1,4 @@
-//! What a node holds for a job between its calls, and releases when the job ends.
+//! Resources that a node holds for a job between its calls, and releases when the job ends.
 
 pub(crate) mod call_registry;
 pub(crate) mod captures;

@@ -1,4 +1,4 @@
-//! What the tests share: a cluster of real daemons, real guests on it, and ways to question both. It has no tests.
+//! The test harness: a cluster of real daemons, real guests on it, and ways to question both. It has no tests.
 
 pub(crate) mod ask;
 pub(crate) mod cluster;

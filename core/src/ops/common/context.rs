@@ -32,7 +32,7 @@ pub struct PendingNode {
 pub struct Repair {
     /// The locks that the job had.
     pub locks: Locks,
-    /// What its undo should have done.
+    /// The calls that its undo should have made.
     pub calls: Vec<Call>,
     /// The job was blocked, and was given up for this repair: that is something done, also where nothing is to be undone.
     pub gave_up: bool,

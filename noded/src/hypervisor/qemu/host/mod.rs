@@ -1,4 +1,4 @@
-//! What this host offers to guests: the accelerator, CPU features, machine types, huge pages, PCI devices and I/O modes.
+//! Host resources for guests: the accelerator, CPU features, machine types, huge pages, PCI devices and I/O modes.
 
 pub(super) mod disk_io;
 pub(super) mod host_cpu;

@@ -1,4 +1,4 @@
-//! What is known of a guest and outlives this daemon: its files, record, logs, run state and replicas.
+//! The state of a guest that outlives this daemon: its files, record, logs, run state and replicas.
 
 pub(super) mod files;
 pub(super) mod io_errors;
