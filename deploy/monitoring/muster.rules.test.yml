@@ -191,6 +191,34 @@ tests:
               summary: "The backup of web1 in schedule nightly is overdue"
               description: "Run: gnt-backup schedule status"
 
+  - name: MusterBackupTaskFailed fires after 15 min
+    interval: 1m
+    input_series:
+      - { series: 'muster_backup_task_failed{task="upload", guest="web1", remote="vault"}', values: 0x4 1x40 }
+    alert_rule_test:
+      - { alertname: MusterBackupTaskFailed, eval_time: 19m, exp_alerts: [] }
+      - alertname: MusterBackupTaskFailed
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: { severity: warning, task: upload, guest: web1, remote: vault }
+            exp_annotations:
+              summary: "The upload task of web1 has failed"
+              description: "Run: gnt-backup status"
+
+  - name: MusterBackupTaskMissed fires after 15 min
+    interval: 1m
+    input_series:
+      - { series: 'muster_backup_task_missed{task="prune", remote="vault"}', values: 0x4 1x40 }
+    alert_rule_test:
+      - { alertname: MusterBackupTaskMissed, eval_time: 19m, exp_alerts: [] }
+      - alertname: MusterBackupTaskMissed
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: { severity: warning, task: prune, remote: vault }
+            exp_annotations:
+              summary: "The prune task of vault is overdue"
+              description: "Run: gnt-backup status"
+
   - name: MusterTaskDisabled fires for a disabled task
     interval: 1m
     input_series:

@@ -138,6 +138,20 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.guest }} in schedule {{ $labels.schedule }} is overdue"
           description: "Run: gnt-backup schedule status"
+      - alert: MusterBackupTaskFailed
+        expr: muster_backup_task_failed > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.task }} task of {{ or $labels.guest $labels.remote }} has failed"
+          description: "Run: gnt-backup status"
+      - alert: MusterBackupTaskMissed
+        expr: muster_backup_task_missed > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.task }} task of {{ or $labels.guest $labels.remote }} is overdue"
+          description: "Run: gnt-backup status"
       - alert: MusterTaskDisabled
         expr: muster_task_disabled > 0
         for: 1m

@@ -53,7 +53,7 @@ pub(crate) fn checked_metrics(web: &Web) -> String {
 fn the_alert_rules_pass_their_tests() {
     let Some(ganeti) = ganeti() else { return };
     for (verb, file, result) in
-        [("check", "muster.rules.yml", "24 rules found"), ("test", "muster.rules.test.yml", "SUCCESS")]
+        [("check", "muster.rules.yml", "26 rules found"), ("test", "muster.rules.test.yml", "SUCCESS")]
     {
         let mut promtool = prometheus(&ganeti, "promtool");
         promtool.args([verb, "rules"]).arg(tests_dir().join("../deploy/monitoring").join(file));
