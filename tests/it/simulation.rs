@@ -105,6 +105,13 @@ fn check_storage_seed(seed: u64) {
 }
 
 #[test]
+fn a_denied_upload_may_change_the_record_of_its_generation() {
+    let report = run_seed(3, &Options { offsite: true, ..with_storage() });
+    assert!(report.violation.is_none(), "{:?}", report.violation);
+    assert!(report.outcomes.contains_key("OP_BACKUP_UPLOAD denied"), "{:?}", report.outcomes);
+}
+
+#[test]
 fn an_overfull_node_is_seen() {
     seen(Checker::NoNodeIsOverfull);
 }

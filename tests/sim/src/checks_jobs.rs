@@ -7,10 +7,10 @@ use std::{
 
 use muster_core::{
     edit::{ConfigPart, Edit},
-    engine::{Job, JobBrief, Outcome, Stage},
+    engine::{ErrorKind, Job, JobBrief, Outcome, Stage},
     hooks::{HookPhase, OnUnreachable},
     model::{Cluster, CopyState},
-    ops::StepKind,
+    ops::{Op, StepKind},
 };
 use muster_master::{
     driver::Released,
@@ -144,6 +144,8 @@ impl Simulation {
             }
             allowed.extend(key_of_checked_replicas(job));
             allowed.extend(released.cluster.iter().flat_map(|cluster| keys_of_lost_replicas(job, cluster)));
+            allowed
+                .extend(released.cluster.iter().filter_map(|cluster| key_of_withdrawn_upload(job, cluster)));
         }
         // A new master clears the drained and offline marks of its node, in the commit that names it.
         if let Some(cluster) = &released.cluster
@@ -385,6 +387,18 @@ fn keys_of_lost_replicas(job: &Job, cluster: &Cluster) -> Vec<String> {
         instance.replicas().any(|it| lost.contains(&it.volume.name) && it.state == CopyState::Stale)
     });
     owners.map(|instance| keys::instance(&instance.name)).collect()
+}
+
+/// Returns the record of the generation whose upload was denied or canceled, once it no longer waits for that upload.
+fn key_of_withdrawn_upload(job: &Job, cluster: &Cluster) -> Option<String> {
+    let Op::BackupUpload(upload) = &job.submission.op else { return None };
+    let is_rejected = match job.phase.outcome()? {
+        Outcome::Canceled => true,
+        Outcome::Error(error) => error.kind == ErrorKind::Denied,
+        Outcome::Success => false,
+    };
+    let export = upload.find(cluster).ok()?;
+    (is_rejected && export.pending_upload().is_none()).then(|| keys::export(export.uuid))
 }
 
 /// The records that a job's commit may write.
