@@ -5,7 +5,7 @@ mod long {
 
     use crate::{
         backups::{disks, settle},
-        harness::cluster::{Cluster, wait_until},
+        harness::cluster::Cluster,
         offsite::{
             s3::{CREDENTIALS, Server},
             vault::{LIMIT, Vault, becomes, has_fuse, restored, scramble, stored, use_restic_0_18},
@@ -14,16 +14,12 @@ mod long {
 
     /// Waits until node2 runs a restic with these arguments, and returns its PID.
     fn restic(cluster: &Cluster, arguments: &str) -> String {
-        let (daemon, mut pid) =
-            (fs::read_to_string(cluster.node_dir(2).join("noded.pid")).unwrap(), String::new());
-        let is_found = wait_until(LIMIT, || {
-            pid = crate::storage_lab::sh(&format!(
-                "pgrep -nP {} -f 'restic {arguments}' || true",
-                daemon.trim()
-            ));
-            !pid.is_empty()
-        });
-        assert!(is_found, "no restic {arguments}: {:?}", cluster.last_job());
+        let daemon = fs::read_to_string(cluster.node_dir(2).join("noded.pid")).unwrap();
+        // `wait_until` pauses longer on a busy machine, and would miss a short run.
+        let search =
+            format!("until pgrep -nP {} -f 'restic {arguments}'; do sleep 0.02; done", daemon.trim());
+        let pid = crate::storage_lab::sh(&format!("timeout {} sh -c \"{search}\" || true", LIMIT.as_secs()));
+        assert!(!pid.is_empty(), "no restic {arguments}: {:?}", cluster.last_job());
         pid
     }
 
