@@ -25,7 +25,8 @@ pub enum Checker {
     SecondRunWaitsForFirst,
     /// A run that is repeated has the environment of the first (hook rule R8).
     RepeatHasSameEnvironment,
-    /// Only a committed job changes the configuration; one that did not succeed is none, unless it was killed after it.
+    /// A job that has not committed changes no configuration, except to mark stale replicas or to withdraw a rejected upload.
+    /// A job that has not succeeded has not committed, unless it was killed after its commit.
     FailureChangesNothing,
     /// Names, uuids, addresses, mirrors and references are as the rules want them.
     ConfigurationHolds,
