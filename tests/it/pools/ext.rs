@@ -150,6 +150,29 @@ mod labs {
     use super::*;
 
     #[test]
+    fn no_check_attaches_a_volume_on_the_node_that_a_migration_has_left() {
+        if !is_root() {
+            return;
+        }
+        let cluster = guests::cluster(2);
+        let dir = loop_pool(&cluster);
+        cluster.ok("instance add -t ext -n node1 -s 4M -m 64M -o none web1");
+        // The last step before the commit, so the configuration still names node1.
+        let hold = "[ $VOL_OPEN_EXCLUSIVE = False ] || { touch $EXTP_DIR.held; while [ -e $EXTP_DIR.held ]; do sleep 0.1; done; }";
+        fs::write(format!("{dir}.open"), hold).unwrap();
+        let migration = cluster.begin("instance migrate -f -n node2 web1");
+        wait_for("the script waits", || fs::exists(format!("{dir}.held")).unwrap());
+        let verified = cluster.gnt("cluster verify");
+        let last_calls = sh(&format!("tail -n 2 {dir}.log | paste -sd,"));
+        fs::remove_file(format!("{dir}.held")).unwrap();
+        migration.finish().exits(0);
+        verified.exits(0);
+        assert_eq!(last_calls, "node1 detach,node2 open True");
+        fs::remove_file(format!("{dir}.open")).unwrap();
+        cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+    }
+
+    #[test]
     fn a_failover_and_a_move_respect_the_lock_of_a_provider() {
         if !is_root() {
             return;
@@ -188,7 +211,9 @@ mod labs {
         fs::write(format!("{dir}.log"), "").unwrap();
         cluster.ok("instance migrate -f web1");
         let calls = "node1 open False,node2 attach,node2 open False,node1 close,node1 detach,node2 open True";
-        assert_eq!(sh(&format!("paste -sd, {dir}.log")), calls);
+        // Just before or after the job, the master's regular check may attach the volume where the guest runs.
+        let log = sh(&format!("grep -vx 'node1 attach' {dir}.log | paste -sd,"));
+        assert_eq!(log.trim_end_matches(",node2 attach"), calls);
         keeps_writing(&cluster, 2);
         // The provider rounds up, but the guest sees what was asked for.
         for mib in [21, 24, 25] {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use muster_core::{
-    model::{Cluster, Disk},
+    model::{Cluster, Disk, Instance},
     names::NodeName,
     storage::{Pool, PoolName, VolumeRef},
     verify::VerifyCode,
@@ -25,6 +25,7 @@ const MIB: u64 = 1024 * 1024;
 
 /// A volume that must exist.
 struct Expected<'a> {
+    instance: &'a Instance,
     volume: &'a VolumeRef,
     size_mib: u64,
     disk: String,
@@ -51,6 +52,7 @@ fn expected<'a>(cluster: &'a Cluster, pool: &'a Pool) -> BTreeMap<&'a NodeName, 
                 let (size_mib, owner) =
                     (disk.size_mib, format!("snapshot {} of {}", snapshot.name, instance.name));
                 all.entry(cluster.node_of_snapshot(instance, snapshot, disk)).or_default().push(Expected {
+                    instance,
                     volume,
                     size_mib,
                     disk: owner,
@@ -63,6 +65,7 @@ fn expected<'a>(cluster: &'a Cluster, pool: &'a Pool) -> BTreeMap<&'a NodeName, 
             for (node, volume) in disk.volumes(&instance.primary).filter(|(_, it)| !it.is_in_storage_dir()) {
                 let role = if *volume == disk.volume { "disk" } else { "replica of disk" };
                 all.entry(node).or_default().push(Expected {
+                    instance,
                     volume,
                     size_mib: disk.size_mib,
                     disk: format!("{role} {index} of {}", instance.name),
@@ -82,6 +85,7 @@ impl<'a> PoolReports<'a> {
         is_wanted: impl Fn(&Pool) -> bool,
     ) -> Self {
         let (mut questions, nodes) = (Vec::new(), &term.handle.nodes);
+        let busy = Busy::begin(&term.handle.view);
         for pool in cluster.pools.iter().filter(|pool| is_wanted(pool)) {
             let mut by_node = expected(cluster, pool);
             let users = BTreeSet::from_iter(by_node.keys().copied());
@@ -106,7 +110,9 @@ impl<'a> PoolReports<'a> {
                 .or(asked.first().copied().filter(|_| !pool.name.is_built_in()));
             for node in asked {
                 let (expected, detail) = if !pool.kind.lists || pool.name == PoolName::FILE {
-                    let own = by_node.remove(node).unwrap_or_default();
+                    let mut own = by_node.remove(node).unwrap_or_default();
+                    // A pool without a listing attaches a volume to find it, also on a node that a job has just left.
+                    own.retain(|it| pool.kind.lists || !busy.has_instance(it.instance));
                     let volumes = Vec::from_iter(own.iter().map(|it| it.volume.clone()));
                     (own, if volumes.is_empty() { Detail::Space } else { Detail::Volumes(volumes) })
                 } else if !pool.kind.is_shared() {
@@ -177,7 +183,7 @@ impl Answer<'_> {
     fn verdicts(&self) -> impl Iterator<Item = (&Expected<'_>, Verdict)> {
         let found =
             BTreeMap::from_iter(self.report.volumes.iter().map(|volume| (volume.id.as_str(), volume)));
-        self.expected.iter().map(move |expected @ Expected { volume, size_mib, disk }| {
+        self.expected.iter().map(move |expected @ Expected { volume, size_mib, disk, .. }| {
             let id = volume.id();
             let defect = match found.get(id.as_str()) {
                 None => "is missing".to_owned(),
