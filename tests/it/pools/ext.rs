@@ -166,7 +166,7 @@ mod labs {
         let last_calls = sh(&format!("tail -n 2 {dir}.log | paste -sd,"));
         fs::remove_file(format!("{dir}.held")).unwrap();
         migration.finish().exits(0);
-        verified.exits(0);
+        verified.exits(0).says(&["not checked in pool san while a job is running", "disk 0 of web1"]);
         assert_eq!(last_calls, "node1 detach,node2 open True");
         fs::remove_file(format!("{dir}.open")).unwrap();
         cluster.ok("instance remove -f --shutdown-timeout 0 web1");

@@ -36,6 +36,8 @@ struct Answer<'a> {
     pool: &'a Pool,
     /// The volumes about which it was asked.
     expected: Vec<Expected<'a>>,
+    /// The volumes about which it was not asked, because a job was working on their instances.
+    skipped: Vec<Expected<'a>>,
     /// Whether an instance on that node depends on the pool.
     is_needed: bool,
     report: v1::PoolReport,
@@ -109,10 +111,12 @@ impl<'a> PoolReports<'a> {
                 .find(is_healthy)
                 .or(asked.first().copied().filter(|_| !pool.name.is_built_in()));
             for node in asked {
+                let mut skipped = Vec::new();
                 let (expected, detail) = if !pool.kind.lists || pool.name == PoolName::FILE {
                     let mut own = by_node.remove(node).unwrap_or_default();
                     // A pool without a listing attaches a volume to find it, also on a node that a job has just left.
-                    own.retain(|it| pool.kind.lists || !busy.has_instance(it.instance));
+                    skipped
+                        .extend(own.extract_if(.., |it| !pool.kind.lists && busy.has_instance(it.instance)));
                     let volumes = Vec::from_iter(own.iter().map(|it| it.volume.clone()));
                     (own, if volumes.is_empty() { Detail::Space } else { Detail::Volumes(volumes) })
                 } else if !pool.kind.is_shared() {
@@ -129,6 +133,7 @@ impl<'a> PoolReports<'a> {
                         Answer {
                             pool,
                             expected,
+                            skipped,
                             is_needed,
                             report: pools::query(term, pool, node, detail).await,
                         }
@@ -217,7 +222,10 @@ impl Answer<'_> {
                 Verdict::Defective(text) => findings.error("node", node, VerifyCode::NodeDisk, text),
             }
         }
-        if let Some(text) = listed(&format!("no time was left to check in pool {name}"), unchecked) {
+        let late = listed(&format!("no time was left to check in pool {name}"), unchecked);
+        let skipped = self.skipped.iter().map(|it| &it.disk);
+        let in_use = listed(&format!("not checked in pool {name} while a job is running"), skipped);
+        for text in late.into_iter().chain(in_use) {
             findings.warning("node", node, VerifyCode::NodeDisk, text);
         }
     }
