@@ -3,32 +3,26 @@
 
 use std::{sync::Arc, time::Duration};
 
-use muster_core::{
-    engine::Input,
-    names::NodeName,
-    ops::{CertificatesRenew, Op},
-};
+use muster_core::engine::Input;
 use muster_host::{
     error_chain,
     tasks::{self, Task},
     wall_clock_ms,
 };
-use muster_proto::{transport::LEASE_RENEWAL_INTERVAL, v1};
+use muster_proto::transport::LEASE_RENEWAL_INTERVAL;
 
 use super::promotion::ALIVE_PERIOD_MS;
 use crate::{
-    driver::{Command, Request, SubmitRefusal},
     leader::{
         backup_tasks::{self, Scope},
         backups,
         events::{event_hooks, notifications},
         guests::{comparison, mirrors, recovery, watcher},
         health::{monitor, pools},
-        hosts::{hookset, host_facts},
+        hosts::{hookset, host_facts, renewal},
         master::Master,
         state::LeaderState,
     },
-    pki::ca::may_have_data_certificate,
     store::{Batch, RecordWriter, encode, keys},
 };
 
@@ -40,12 +34,8 @@ const CLEANUP_PAUSE: Duration = Duration::from_millis(500);
 const TICK_PERIOD: Duration = Duration::from_secs(1);
 /// A master that stops waits no longer for the note.
 const ALIVE_LIMIT: Duration = Duration::from_secs(1);
-/// How often certificates are looked at.
-const RENEW_PERIOD: Duration = Duration::from_secs(3600);
-/// How often the master's own one is: it has a wrong date if the clock was wrong when the master started.
+/// How often the master's own certificate is checked: it has a wrong date if the clock was wrong when the master started.
 const OWN_PERIOD: Duration = Duration::from_secs(10);
-/// A leaf certificate lives for 365 days and is renewed at two thirds of that.
-const RENEW_DAYS_LEFT: i64 = 122;
 
 /// Starts the tasks; they end with the daemon. docs/internals/background-tasks.md says what is missing without each.
 pub(crate) fn start(master: &Master) {
@@ -90,7 +80,7 @@ pub(crate) fn start(master: &Master) {
         Task::optional("alive-record").run(every(alive_period, term.clone(), note_alive)),
         Task::optional("master-address").run(every(LEASE_RENEWAL_INTERVAL, term.clone(), renew_address)),
         Task::optional("engine-tick").run(every(TICK_PERIOD, term.clone(), tick)),
-        Task::optional("node-certificates").run(every(RENEW_PERIOD, term.clone(), renew_due)),
+        Task::optional("node-certificates").run(renewal::run(term.clone())),
         Task::optional("master-certificate").run(every(OWN_PERIOD, term.clone(), renew_own)),
     ];
     for task in all {
@@ -157,64 +147,5 @@ async fn renew_own(term: Arc<LeaderState>) {
         && let Err(error) = term.renew_own(&cluster)
     {
         tracing::error!(error = %error_chain(&error), "could not renew the master's own certificate");
-    }
-}
-
-/// Renews the nodes' certificates that are due, by a job like an operator's.
-async fn renew_due(term: Arc<LeaderState>) {
-    let Some(cluster) = term.handle.view.cluster() else { return };
-    let due = |name: &&NodeName| {
-        let is_due = term.handle.nodes.state(name).is_some_and(|(state, _)| is_due(name, &state));
-        is_due && term.handle.nodes.not_reached(name).is_none()
-    };
-    let nodes: Vec<NodeName> = cluster.nodes.keys().filter(due).cloned().collect();
-    if nodes.is_empty() || term.handle.why_no_jobs().is_some() {
-        return;
-    }
-    let op = Op::CertificatesRenew(CertificatesRenew { nodes, new_ca: false });
-    let reason = "certificates are due for renewal".to_owned();
-    let request = Request { reason, ..Request::new(op, "muster-masterd") };
-    let submitted = Box::new(|result: Result<u64, SubmitRefusal>| match result {
-        Ok(job) => tracing::info!(job, "renewing certificates that are due"),
-        Err(error) => tracing::error!(%error, "could not submit the renewal of certificates"),
-    });
-    if let Err(error) = term.handle.send(Command::Submit(Box::new(request), submitted)).await {
-        tracing::warn!(%error, "could not submit the renewal of certificates");
-    }
-}
-
-/// Whether a node's certificate is in the last third of its life, or its data certificate is. A node that has no certificate at all is not renewed but added.
-fn is_due(name: &NodeName, state: &v1::NodeState) -> bool {
-    let data_due = state.data_certificate_due && may_have_data_certificate(name);
-    !state.certificate_fingerprint.is_empty() && (state.certificate_days < RENEW_DAYS_LEFT || data_due)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn certificates_are_renewed_in_the_last_third_of_their_life() {
-        for (name, days, fingerprint, data_due, due) in [
-            ("node2", 364, "ab", false, false),
-            ("node2", 122, "ab", false, false),
-            ("node2", 121, "ab", false, true),
-            ("node2", -1, "ab", false, true),
-            ("node2", 0, "", false, false),
-            ("node2", 364, "ab", true, true),
-            ("node2", 0, "", true, false),
-            // It would be due for ever: its data certificate is never signed.
-            ("muster-master", 364, "ab", true, false),
-            ("muster-master", 121, "ab", true, true),
-        ] {
-            let state = v1::NodeState {
-                certificate_days: days,
-                certificate_fingerprint: fingerprint.to_owned(),
-                data_certificate_due: data_due,
-                ..v1::NodeState::default()
-            };
-            let found = is_due(&NodeName::parse(name).unwrap(), &state);
-            assert_eq!(found, due, "{name}, {days} days, fingerprint {fingerprint:?}, data {data_due}");
-        }
     }
 }

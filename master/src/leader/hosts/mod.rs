@@ -7,3 +7,4 @@ pub mod host_facts;
 pub(crate) mod images;
 pub(crate) mod master_address;
 pub(super) mod patience;
+pub(crate) mod renewal;
