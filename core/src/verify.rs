@@ -65,6 +65,8 @@ codes! {
         "Until you remove the cause, fail over by hand if a node dies.";
     ClusterRoll = "ECLUSTERROLL", "Stopped roll",
         "Resume the roll, skip the node, or abort.";
+    ClusterVerify = "ECLUSTERVERIFY", "Failed site check",
+        "Correct what the script reports, then run gnt-cluster verify.";
     ClusterWatcher = "ECLUSTERWATCHER", "Automatic restarts paused",
         "End the pause when your work is done.";
     HookSet = "EHOOKSET", "Hook set not distributed",
@@ -75,6 +77,8 @@ codes! {
         "The backup may not boot. Read the drill's job, remove the cause, and run the drill again.";
     InstanceUpload = "EINSTANCEUPLOAD", "Failed or overdue upload",
         "Remove the cause; the master retries. The local backups are unaffected.";
+    InstanceVerify = "EINSTANCEVERIFY", "Backups not checked",
+        "Remove the cause, then run gnt-backup verify.";
     InstanceMirror = "EINSTANCEMIRROR", "Replica out of sync",
         "A failover would lose writes. Once the secondary node is up, resync.";
     InstancePlacement = "EINSTANCEPLACEMENT", "Broken placement rule",

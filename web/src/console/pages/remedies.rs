@@ -43,13 +43,14 @@ fn by_code(code: VerifyCode) -> Fix {
         | Code::NodeExport
         | Code::ClusterRemote
         | Code::InstanceDrill
-        | Code::InstanceUpload => Fix::Open(Tab::BACKUPS),
+        | Code::InstanceUpload
+        | Code::InstanceVerify => Fix::Open(Tab::BACKUPS),
         Code::ClusterImage => Fix::Open(Tab::IMAGES),
         Code::ClusterRecovery | Code::ClusterRoll | Code::ClusterWatcher | Code::NodeRecovery => {
             Fix::Open(Tab::MAINTENANCE)
         }
         Code::NodeDisk | Code::NodeStorage => Fix::Open(Tab::POOLS),
-        Code::NodeHooks => Fix::Open(Tab::HOOKS),
+        Code::ClusterVerify | Code::NodeHooks => Fix::Open(Tab::HOOKS),
         Code::NodeLoad => Fix::Open(Tab::BALANCE),
         Code::Notification => Fix::Open(Tab::NOTIFICATIONS),
         Code::Cleanup
