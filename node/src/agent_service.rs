@@ -105,6 +105,7 @@ impl AgentService for AgentGrpc {
         let request = request.into_inner();
         let context = MasterContext::parse(request.context)?;
         let _turn = self.0.admit(&peer, context, Access::Read).await?;
+        self.0.space().set_remotes(request.remote_directories);
         Ok(Response::new(node_state::watch(Arc::clone(&self.0), context, request.refresh_host)))
     }
 

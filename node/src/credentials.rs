@@ -12,10 +12,9 @@ use std::path::PathBuf;
 use muster_core::names::NodeName;
 use muster_host::{FileError, MODE_PRIVATE, MODE_PUBLIC, read_text, remove_file_durably, write_atomic};
 use muster_proto::transport::{
-    Fingerprint, Identity, IdentityKind, PkiError, PrivateKeyPem, TlsError, TlsState, check_data_certificate,
-    new_key_and_csr,
+    Fingerprint, Identity, IdentityKind, PkiError, PrivateKeyPem, TlsError, TlsState, Validity,
+    check_data_certificate, new_key_and_csr,
 };
-use time::OffsetDateTime;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -168,9 +167,9 @@ impl Credentials {
         Ok(Keys { own, data: self.data.next_key()? })
     }
 
-    /// Whether the node needs a data certificate: it has none, or one in the last third of its life. Blocks.
-    pub fn data_is_due(&self, now: OffsetDateTime) -> bool {
-        self.data.is_due(now)
+    /// Reads the dates of the data certificate, if there is one. Blocks.
+    pub fn data_validity(&self) -> Option<Validity> {
+        self.data.validity()
     }
 
     /// Checks what was signed; nothing is changed.
@@ -274,6 +273,7 @@ mod tests {
     use std::{fs, os::unix::fs::PermissionsExt};
 
     use muster_proto::transport::{Ca, LEAF_LIFETIME};
+    use time::OffsetDateTime;
 
     use super::*;
 
@@ -330,7 +330,7 @@ mod tests {
         credentials.store(&checked).unwrap();
         credentials.activate(checked).unwrap();
         assert_eq!(credentials.tls().unwrap().fingerprint(), fingerprint);
-        assert!(!credentials.data_is_due(OffsetDateTime::now_utc()));
+        assert!(!credentials.data_validity().unwrap().renewal_due(OffsetDateTime::now_utc()));
         let mode = fs::metadata(folder.path().join("node.pem")).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
 

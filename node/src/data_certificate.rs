@@ -21,7 +21,6 @@ use muster_host::{
     remove_file_durably, sync_dir, write_atomic,
 };
 use muster_proto::transport::{Fingerprint, PrivateKeyPem, Validity, new_key_and_csr};
-use time::OffsetDateTime;
 
 use crate::CredentialError;
 
@@ -122,10 +121,9 @@ impl DataCertificate {
         }
     }
 
-    /// Whether there is none, or one in the last third of its life.
-    pub(crate) fn is_due(&self, now: OffsetDateTime) -> bool {
-        let text = read_text(&self.path(LINK).join("server-cert.pem")).ok();
-        text.and_then(|pem| Validity::of_pem(&pem).ok()).is_none_or(|validity| validity.renewal_due(now))
+    /// Reads the dates of the certificate in use. Returns `None` if there is no readable one.
+    pub(crate) fn validity(&self) -> Option<Validity> {
+        Validity::of_pem(&read_text(&self.path(LINK).join("server-cert.pem")).ok()?).ok()
     }
 
     /// Deletes everything.
@@ -187,6 +185,7 @@ mod tests {
 
     use muster_core::names::NodeName;
     use muster_proto::transport::{Ca, LEAF_LIFETIME, check_data_certificate};
+    use time::OffsetDateTime;
     use uuid::Uuid;
 
     use super::*;
@@ -255,10 +254,10 @@ mod tests {
     fn who_reads_while_a_certificate_is_renewed_finds_a_pair_that_fits() {
         let bench = Bench::new();
         let now = OffsetDateTime::now_utc();
-        assert!(bench.data.is_due(now), "there is none");
+        assert!(bench.data.validity().is_none());
         assert!(bench.data.next_key().unwrap().is_none());
         let first = bench.renew(now);
-        assert!(!bench.data.is_due(now));
+        assert!(!bench.data.validity().unwrap().renewal_due(now));
         let reading = bench.used();
         let second = bench.renew(now);
         bench.holds(&reading, &first);
@@ -301,8 +300,8 @@ mod tests {
         let bench = Bench::new();
         let now = OffsetDateTime::now_utc();
         bench.renew(now - time::Duration::days(200));
-        assert!(!bench.data.is_due(now));
+        assert!(!bench.data.validity().unwrap().renewal_due(now));
         bench.renew(now - time::Duration::days(250));
-        assert!(bench.data.is_due(now));
+        assert!(bench.data.validity().unwrap().renewal_due(now));
     }
 }

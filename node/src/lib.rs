@@ -47,6 +47,7 @@ mod part;
 mod program;
 mod put_file;
 mod serve;
+mod space;
 mod token;
 mod trust;
 
@@ -74,5 +75,6 @@ pub use membership::{
 pub use part::{NodePart, OpeningPart, PartError, PartOpener};
 pub use program::{NoSubcommands, Subcommands, main};
 pub use serve::{RUN_DIR_MODE, ServeError, serve};
+pub use space::directory_space;
 pub use token::{Token, TokenError};
 pub use trust::{Trust, parse_key};

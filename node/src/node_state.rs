@@ -39,7 +39,12 @@ fn gather(agent: &Agent) -> v1::NodeState {
     if let Some(tls) = agent.credentials().tls() {
         let now = OffsetDateTime::now_utc();
         state.certificate_days = tls.validity().days_left(now);
-        state.data_certificate_due = agent.runs_guests() && agent.credentials().data_is_due(now);
+        state.certificate = Some(tls.validity().into());
+        if agent.runs_guests() {
+            let data = agent.credentials().data_validity();
+            state.data_certificate_due = data.is_none_or(|validity| validity.renewal_due(now));
+            state.data_certificate = data.map(Into::into);
+        }
         state.certificate_fingerprint = tls.fingerprint().to_string();
     }
     host::report(&mut state);
@@ -51,6 +56,7 @@ fn gather(agent: &Agent) -> v1::NodeState {
     state
         .problems
         .extend([config.node_dir(), config.master_dir()].iter().filter_map(|dir| lack_of_room(dir)));
+    agent.space().report(&config, agent.runs_guests(), &mut state);
     state.host = agent.host().told();
     agent.parts().iter().for_each(|part| part.report(&mut state));
     state

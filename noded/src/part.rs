@@ -5,7 +5,7 @@ use std::{future::ready, path::Path, sync::Arc, time::Instant};
 use futures::future::BoxFuture;
 use muster_core::{devices::PoolName, disk_template::DiskTemplate, spec::GuestSpec};
 use muster_host::{error_chain, lock, tasks::Task};
-use muster_node::{Agent, JobCalls, NodePart, PartError, PartOpener};
+use muster_node::{Agent, JobCalls, NodePart, PartError, PartOpener, directory_space};
 use muster_proto::{
     convert::{encode_spec, host::encode_cpu},
     v1::{
@@ -207,6 +207,11 @@ impl NodePart for Node {
             Ok(space) => (state.disk_total_mib, state.disk_free_mib) = (space.total / MIB, space.free / MIB),
             Err(error) => problems.push(error_chain(&error)),
         }
+        state.directories.extend([
+            directory_space(v1::DirectoryKind::Exports, &self.export_dir),
+            directory_space(v1::DirectoryKind::Images, &self.oses.images.directory),
+            directory_space(v1::DirectoryKind::ResticCache, &self.restic.cache),
+        ]);
         state.problems.extend(problems);
     }
 

@@ -4627,6 +4627,9 @@ pub struct WatchRequest {
     /// What the host is, is looked at anew before the first state.
     #[prost(bool, tag = "2")]
     pub refresh_host: bool,
+    /// The backup remotes that are directories of this node. All its states report their space, until the next request.
+    #[prost(string, repeated, tag = "3")]
+    pub remote_directories: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GuestState {
@@ -4823,7 +4826,7 @@ pub struct NodeState {
     /// Set when a backend can't report.
     #[prost(string, repeated, tag = "17")]
     pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The node should have a data certificate, and has none or one in the last third of its life.
+    /// The node should have a data certificate, and has none, or one that is not valid yet or in the last third of its life.
     #[prost(bool, tag = "18")]
     pub data_certificate_due: bool,
     /// Copies that are served to other nodes, by uuid.
@@ -4869,6 +4872,42 @@ pub struct NodeState {
     /// Why the spoof filter of running guests could not be restored.
     #[prost(string, optional, tag = "40")]
     pub spoof_filter_error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Unset if it has no such certificate, and before release 0.4.0.
+    #[prost(message, optional, tag = "41")]
+    pub certificate: ::core::option::Option<CertificateDates>,
+    #[prost(message, optional, tag = "42")]
+    pub data_certificate: ::core::option::Option<CertificateDates>,
+    /// The directories that Muster fills on this host; empty before release 0.4.0.
+    #[prost(message, repeated, tag = "43")]
+    pub directories: ::prost::alloc::vec::Vec<DirectorySpace>,
+    /// The size of the store of the master daemon on this host; 0 if there is none.
+    #[prost(uint64, tag = "44")]
+    pub store_bytes: u64,
+}
+/// The validity period of a certificate, in milliseconds since 1970.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CertificateDates {
+    #[prost(uint64, tag = "1")]
+    pub not_before_ms: u64,
+    #[prost(uint64, tag = "2")]
+    pub not_after_ms: u64,
+}
+/// The file system of a directory.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DirectorySpace {
+    #[prost(enumeration = "DirectoryKind", tag = "1")]
+    pub kind: i32,
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    /// 0 if the directory does not exist, or has not been measured yet.
+    #[prost(uint64, tag = "3")]
+    pub total_bytes: u64,
+    /// Available without privileges, as df counts.
+    #[prost(uint64, tag = "4")]
+    pub free_bytes: u64,
+    /// The same for all directories of one file system.
+    #[prost(uint64, tag = "5")]
+    pub device: u64,
 }
 /// A background task of a daemon.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5053,6 +5092,51 @@ impl MirrorStatus {
             "MIRROR_STATUS_SYNCING" => Some(Self::Syncing),
             "MIRROR_STATUS_READY" => Some(Self::Ready),
             "MIRROR_STATUS_BROKEN" => Some(Self::Broken),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum DirectoryKind {
+    Unspecified = 0,
+    NodeState = 1,
+    MasterState = 2,
+    Exports = 3,
+    Images = 4,
+    ResticCache = 5,
+    SharedStorage = 6,
+    /// A backup remote that is a directory.
+    Remote = 7,
+}
+impl DirectoryKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DIRECTORY_KIND_UNSPECIFIED",
+            Self::NodeState => "DIRECTORY_KIND_NODE_STATE",
+            Self::MasterState => "DIRECTORY_KIND_MASTER_STATE",
+            Self::Exports => "DIRECTORY_KIND_EXPORTS",
+            Self::Images => "DIRECTORY_KIND_IMAGES",
+            Self::ResticCache => "DIRECTORY_KIND_RESTIC_CACHE",
+            Self::SharedStorage => "DIRECTORY_KIND_SHARED_STORAGE",
+            Self::Remote => "DIRECTORY_KIND_REMOTE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DIRECTORY_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "DIRECTORY_KIND_NODE_STATE" => Some(Self::NodeState),
+            "DIRECTORY_KIND_MASTER_STATE" => Some(Self::MasterState),
+            "DIRECTORY_KIND_EXPORTS" => Some(Self::Exports),
+            "DIRECTORY_KIND_IMAGES" => Some(Self::Images),
+            "DIRECTORY_KIND_RESTIC_CACHE" => Some(Self::ResticCache),
+            "DIRECTORY_KIND_SHARED_STORAGE" => Some(Self::SharedStorage),
+            "DIRECTORY_KIND_REMOTE" => Some(Self::Remote),
             _ => None,
         }
     }

@@ -69,7 +69,6 @@ impl TcpPort {
 
     /// Whether the certificate that is shown is to be renewed; it has a wrong date if the clock was wrong when it was made.
     pub(crate) fn is_renewal_due(&self) -> bool {
-        let (now, validity) = (SystemTime::now().into(), self.tls.validity());
-        validity.renewal_due(now) || now < validity.not_before
+        self.tls.validity().renewal_due(SystemTime::now().into())
     }
 }

@@ -48,6 +48,7 @@ mod relay;
 mod remotes;
 mod script;
 mod shared;
+pub(crate) mod space;
 pub(crate) mod stale_master;
 mod transfer;
 mod watch;

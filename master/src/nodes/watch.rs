@@ -16,6 +16,7 @@ use super::{
     error::CallError,
     limits::words,
     link::{Link, difference, now_ms},
+    space::remote_directories,
 };
 
 impl NodeClient {
@@ -139,7 +140,15 @@ impl NodeClient {
         link: &Link,
         refresh_host: bool,
     ) -> Result<Streaming<v1::NodeState>, CallError> {
-        let request = v1::WatchRequest { context: Some(self.inner.shared.context()), refresh_host };
+        let mut request = v1::WatchRequest {
+            context: Some(self.inner.shared.context()),
+            refresh_host,
+            ..Default::default()
+        };
+        if let Some(cluster) = self.inner.shared.settings.view.cluster() {
+            let remotes = remote_directories(&cluster, self.name());
+            request.remote_directories.extend(remotes.map(|it| it.location.as_str().to_owned()));
+        }
         let states = link.agent().watch(request).await.map_err(|status| self.inner.shared.error(&status))?;
         Ok(states.into_inner())
     }

@@ -29,7 +29,7 @@ use uuid::Uuid;
 pub use self::{error::AgentError, node_lock::NodeLock};
 use crate::{
     Credentials, Enrolment, FactStore, Facts, JobCalls, Membership, Memberships, NodePart, PartError,
-    PartOpener, freeze::FreezeWatch, host_watch::HostWatch, leases::Leases,
+    PartOpener, freeze::FreezeWatch, host_watch::HostWatch, leases::Leases, space::SpaceMeter,
 };
 
 /// The file, in the node's directory, that says whose calls are journaled.
@@ -61,6 +61,7 @@ pub struct Agent {
     states: AtomicU64,
     freezes: FreezeWatch,
     host: HostWatch,
+    space: SpaceMeter,
     stopping: CancellationToken,
     _lock: NodeLock,
 }
@@ -133,6 +134,7 @@ impl Agent {
             states: AtomicU64::new(0),
             freezes: FreezeWatch::new(Connections::default()),
             host,
+            space: SpaceMeter::default(),
             stopping,
             _lock: lock,
         })
@@ -200,6 +202,10 @@ impl Agent {
 
     pub(crate) fn freezes(&self) -> &FreezeWatch {
         &self.freezes
+    }
+
+    pub(crate) fn space(&self) -> &SpaceMeter {
+        &self.space
     }
 
     /// What this host is.

@@ -38,7 +38,7 @@ async fn a_daemon_that_was_frozen_acts_only_when_it_is_greeted_again() {
     let mut watching = AgentServiceClient::new(port.clone());
     watching.hello(hello(1, 1, &[])).await.unwrap();
     let mut states = watching
-        .watch(v1::WatchRequest { context: context(1, 1), refresh_host: false })
+        .watch(v1::WatchRequest { context: context(1, 1), ..Default::default() })
         .await
         .unwrap()
         .into_inner();
@@ -60,7 +60,7 @@ async fn a_daemon_that_was_frozen_acts_only_when_it_is_greeted_again() {
     assert_eq!(refused.code(), Code::Unavailable);
     assert!(refused.message().contains("was frozen for 30 s"), "{refused}");
     let mut states = anew
-        .watch(v1::WatchRequest { context: context(1, 1), refresh_host: false })
+        .watch(v1::WatchRequest { context: context(1, 1), ..Default::default() })
         .await
         .unwrap()
         .into_inner();

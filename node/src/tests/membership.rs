@@ -240,7 +240,7 @@ async fn the_state_is_told_at_once_and_at_each_change() {
     let fingerprint = daemon.make_member(&ca).await;
     let mut client = daemon.agent_client().await;
     let mut states = client
-        .watch(v1::WatchRequest { context: context(1, 1), refresh_host: false })
+        .watch(v1::WatchRequest { context: context(1, 1), ..Default::default() })
         .await
         .unwrap()
         .into_inner();

@@ -56,7 +56,7 @@ pub(super) enum CopyState {
 
 /// The uploaded images of a node. All methods block.
 pub(crate) struct ImageStore {
-    pub(super) directory: PathBuf,
+    pub(crate) directory: PathBuf,
     pub(crate) sandbox: Sandbox,
     /// Keeps the deletion of a damaged file from hitting its replacement.
     renaming: Mutex<()>,

@@ -70,7 +70,7 @@ pub use self::{
     pki::{
         CA_LIFETIME, CSR_BYTES_MAX, Ca, LEAF_LIFETIME, PkiError, PrivateKeyPem, START_EARLIER, Signed,
         Validity, certificate_key_fingerprint, certificate_pem, csr_key_fingerprint, csr_of, is_ca_of,
-        key_fingerprint, new_key_and_csr,
+        key_fingerprint, leaf_expiry_ms, new_key_and_csr,
     },
     protocols::{PROTOCOLS, check_protocols, common_protocol, incompatible, is_incompatible},
     roles::{

@@ -18,6 +18,7 @@ use super::{
     identity::{Fingerprint, Identity, MASTER_DNS_NAME},
     tls::provider,
 };
+use crate::v1;
 
 /// How long a CA lives.
 pub const CA_LIFETIME: Duration = Duration::days(3650);
@@ -329,15 +330,27 @@ impl Validity {
         Self::of(&der)
     }
 
-    /// Whether two thirds of the lifetime have passed.
+    /// Whether two thirds of the lifetime have passed, or it has not begun: the signer's clock was then ahead.
     pub fn renewal_due(&self, now: OffsetDateTime) -> bool {
-        now >= self.not_before + (self.not_after - self.not_before) * 2 / 3
+        now < self.not_before || now >= self.not_before + (self.not_after - self.not_before) * 2 / 3
     }
 
     /// Whole days until the end; negative after it.
     pub fn days_left(&self, now: OffsetDateTime) -> i64 {
         (self.not_after - now).whole_seconds().div_euclid(Duration::DAY.whole_seconds())
     }
+}
+
+impl From<Validity> for v1::CertificateDates {
+    fn from(validity: Validity) -> Self {
+        let ms = |moment: OffsetDateTime| u64::try_from(moment.unix_timestamp()).unwrap_or(0) * 1000;
+        v1::CertificateDates { not_before_ms: ms(validity.not_before), not_after_ms: ms(validity.not_after) }
+    }
+}
+
+/// Returns when the certificate of a daemon or client expires that was signed at this time.
+pub fn leaf_expiry_ms(signed_ms: u64) -> u64 {
+    signed_ms.saturating_add(LEAF_LIFETIME.whole_seconds().unsigned_abs() * 1000)
 }
 
 /// Puts a certificate in DER into PEM.

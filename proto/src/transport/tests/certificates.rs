@@ -296,6 +296,7 @@ fn certificates_are_renewed_at_two_thirds_of_their_life() {
     let validity = Validity { not_before: start, not_after: start + time::Duration::days(360) };
     let day = |days| start + time::Duration::days(days);
     assert!(!validity.renewal_due(day(239)) && validity.renewal_due(day(240)));
+    assert!(validity.renewal_due(day(-1)) && !validity.renewal_due(day(0)));
     assert_eq!(validity.days_left(day(239) - time::Duration::SECOND), 121);
     assert_eq!((validity.days_left(day(360)), validity.days_left(day(361))), (0, -1));
 }
