@@ -20,6 +20,7 @@
 
 mod address;
 mod agent;
+pub(crate) mod certificates;
 mod client;
 mod command;
 mod console;

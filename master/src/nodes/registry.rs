@@ -313,6 +313,11 @@ impl NodeRegistry {
         self.inner.shared.connected.notified().await;
     }
 
+    /// Waits until a node reports a certificate that is not valid; a report before anybody waited counts once.
+    pub async fn certificate_lapsed(&self) {
+        self.inner.shared.certificate_lapsed.notified().await;
+    }
+
     /// Waits until a node says something new of mirrors; what it said before anybody waited counts once.
     pub async fn mirrors_changed(&self) {
         self.inner.shared.mirrors_changed.notified().await;

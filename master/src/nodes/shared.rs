@@ -73,6 +73,8 @@ pub(super) struct Shared {
     pub(super) mirrors_changed: Notify,
     /// Counts the reports in which a guest, or a node's readiness to start one, had changed.
     pub(super) guest_changes: watch::Sender<u64>,
+    /// Notified when a node reports a certificate that is not valid.
+    pub(super) certificate_lapsed: Notify,
     /// Told when a node was connected to.
     pub(super) connected: Notify,
     /// Called before hooks run on a node; none in a registry that has no sets to bring.
@@ -94,6 +96,7 @@ impl Shared {
             facts: Mutex::default(),
             mirrors_changed: Notify::new(),
             guest_changes: watch::Sender::new(0),
+            certificate_lapsed: Notify::new(),
             connected: Notify::new(),
             before_hooks: OnceLock::new(),
         })

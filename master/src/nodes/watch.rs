@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 
 use super::{
+    certificates::has_lapsed,
     client::NodeClient,
     error::CallError,
     limits::words,
@@ -176,6 +177,9 @@ impl NodeClient {
             seen.state.replace((state.clone(), Instant::now()))
         };
         (self.inner.shared.settings.host_told)(self.name(), &state);
+        if has_lapsed(&state, now_ms()) {
+            self.inner.shared.certificate_lapsed.notify_one();
+        }
         let have_mirrors_changed = old.as_ref().is_none_or(|(old, _)| mirrors_differ(old, &state));
         if have_mirrors_changed {
             self.inner.shared.mirrors_changed.notify_one();

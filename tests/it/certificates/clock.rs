@@ -1,7 +1,7 @@
-//! A master that starts while its host's clock is wrong, as a hardware clock in local time is.
+//! A master that starts while its host's clock is wrong, as a hardware clock in local time is, and a clock for other tests.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::remote::remote;
 use crate::harness::{
@@ -15,6 +15,36 @@ fn start(cluster: &Cluster, daemon: &str, offset: &Path) {
     start.env("LD_PRELOAD", faketime()).env("FAKETIME_TIMESTAMP_FILE", offset);
     start.env("FAKETIME_NO_CACHE", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
     run(start).exits(0);
+}
+
+/// A wall clock that some daemons share, and that the test sets.
+pub(crate) struct Clock(PathBuf);
+
+impl Clock {
+    /// Restarts these daemons with a new clock, which shows the real time.
+    pub(crate) fn of(cluster: &Cluster, daemons: &[&str]) -> Self {
+        let clock = Clock(cluster.dir().join(format!("clock-of-{}", daemons[0])));
+        clock.set_days(0);
+        for daemon in daemons {
+            cluster.devcluster(&["kill", daemon]).exits(0);
+            clock.start(cluster, daemon);
+        }
+        wait_for("all nodes to report", || {
+            cluster.nodes().iter().all(|node| node.not_reached.is_none() && node.state.is_some())
+        });
+        clock
+    }
+
+    pub(crate) fn start(&self, cluster: &Cluster, daemon: &str) {
+        start(cluster, daemon, &self.0);
+    }
+
+    /// Sets the distance from the real time. The daemons never see a half-written file.
+    pub(crate) fn set_days(&self, days: i32) {
+        let next = self.0.with_extension("next");
+        fs::write(&next, format!("{days:+}d")).unwrap();
+        fs::rename(next, &self.0).unwrap();
+    }
 }
 
 /// A certificate that such a master issues to itself is not yet valid by the nodes' clocks. `verify` must

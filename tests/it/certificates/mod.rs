@@ -1,6 +1,7 @@
 //! Certificates, roles, tokens and sockets at the doors of real daemons: who is refused, by whom and in which words.
 
 mod anonymous;
+mod automatic;
 mod clock;
 mod contexts;
 mod doors;
@@ -17,4 +18,6 @@ mod sockets;
 mod stolen;
 mod withdrawn;
 
+pub(crate) use automatic::signed_on;
+pub(crate) use clock::Clock;
 pub(crate) use remote::{remote, remote_at};

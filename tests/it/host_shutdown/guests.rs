@@ -9,11 +9,14 @@ use std::{
 use rustix::process::{Signal, kill_process};
 
 use super::{exec, noded};
-use crate::harness::{
-    cluster::{Cluster, run, start, wait_for},
-    guests::{
-        ask, booted, cluster, copies_are_identical, folder, has_status, in_sync, last_ack, last_words,
-        machines, processes_on, records, said, writes_past,
+use crate::{
+    certificates::{Clock, signed_on},
+    harness::{
+        cluster::{Cluster, run, start, wait_for},
+        guests::{
+            ask, booted, cluster, copies_are_identical, folder, has_status, in_sync, last_ack, last_words,
+            machines, processes_on, records, said, writes_past,
+        },
     },
 };
 
@@ -87,6 +90,39 @@ fn guests_shut_down_with_their_site_and_return_without_a_copy() {
     has_status(&cluster, "done1", "USER_down");
     cluster.ok("instance shutdown db1");
     copies_are_identical(&cluster, "db1");
+}
+
+/// QEMU goes by the real time, so the daemons' clock is set back before the hosts go down.
+#[test]
+fn a_guest_returns_without_a_copy_after_its_hosts_certificates_have_expired() {
+    let cluster = cluster(3);
+    let clock = Clock::of(&cluster, &["node1", "node2", "node3", "master"]);
+    cluster.ok("instance add -t mirror -n node2:node3 -s 16M -m 96M -o tiny db1");
+    booted(&cluster, 2, "db1", 1);
+    clock.set_days(-400);
+    for node in [1, 2, 3] {
+        signed_on(&cluster, node, -400);
+    }
+    for node in [2, 3] {
+        exec(&cluster, node, "ExecStop");
+        cluster.devcluster(&["kill", &format!("node{node}")]).exits(0);
+        power_off(&cluster, node);
+    }
+
+    // A restart that did not wait would overtake this renewal.
+    cluster.ok("cluster modify --hooks-version 2");
+    cluster.script(
+        1,
+        "global-pre.d",
+        "10-slow",
+        r#"[ "$GANETI_OP_CODE" != OP_CERTIFICATES_RENEW ] || sleep 3"#,
+    );
+    clock.set_days(0);
+    for node in [3, 2] {
+        exec(&cluster, node, "ExecStart");
+        clock.start(&cluster, &format!("node{node}"));
+    }
+    returns_without_a_copy(&cluster, "db1");
 }
 
 mod labs {

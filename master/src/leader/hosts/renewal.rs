@@ -1,89 +1,117 @@
-//! Renews the nodes' certificates when they are due.
+//! The reconciler that renews the nodes' certificates, by a job like an operator's.
+//!
+//! It reads the cached states every few seconds, so it follows jumps of the clock. A node that reports an invalid certificate
+//! wakes it at once, because that node's mirrored guests wait for the renewal.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use muster_core::{
     names::NodeName,
     ops::{CertificatesRenew, Op},
 };
-use muster_host::tasks;
-use muster_proto::v1;
+use muster_host::{tasks, wall_clock_ms};
+use tokio::time::sleep;
 
 use crate::{
-    driver::{Command, Request, SubmitRefusal},
-    leader::state::LeaderState,
+    driver::Request,
+    leader::{
+        cluster_handle::ClusterHandle,
+        reconcile::{Backoff, RetryPolicy, Submitter, ask_again, routine, urgent},
+        state::LeaderState,
+    },
+    nodes::certificates::{has_lapsed, is_renewal_due},
     pki::ca::may_have_data_certificate,
 };
 
-/// How often certificates are looked at.
-const RENEW_PERIOD: Duration = Duration::from_secs(3600);
-/// A leaf certificate lives for 365 days and is renewed at two thirds of that.
-const RENEW_DAYS_LEFT: i64 = 122;
+const PERIOD: Duration = Duration::from_secs(2);
+/// The shortest time between two passes: nodes that connect together share one job.
+const PASS_GAP: Duration = Duration::from_millis(200);
+/// The pauses after a renewal that has failed or was denied.
+const RETRIES: RetryPolicy = RetryPolicy { first: Duration::from_secs(15), max: Duration::from_secs(3600) };
 
 /// Runs until it is dropped.
 pub(crate) async fn run(term: Arc<LeaderState>) {
-    let mut ticks = tokio::time::interval(RENEW_PERIOD);
+    let mut renewer = Renewer::default();
     loop {
-        tasks::idle(ticks.tick()).await;
-        renew_due(&term).await;
-    }
-}
-
-/// Renews the nodes' certificates that are due, by a job like an operator's.
-async fn renew_due(term: &LeaderState) {
-    let Some(cluster) = term.handle.view.cluster() else { return };
-    let due = |name: &&NodeName| {
-        let is_due = term.handle.nodes.state(name).is_some_and(|(state, _)| is_due(name, &state));
-        is_due && term.handle.nodes.not_reached(name).is_none()
-    };
-    let nodes: Vec<NodeName> = cluster.nodes.keys().filter(due).cloned().collect();
-    if nodes.is_empty() || term.handle.why_no_jobs().is_some() {
-        return;
-    }
-    let op = Op::CertificatesRenew(CertificatesRenew { nodes, new_ca: false });
-    let reason = "certificates are due for renewal".to_owned();
-    let request = Request { reason, ..Request::new(op, "muster-masterd") };
-    let submitted = Box::new(|result: Result<u64, SubmitRefusal>| match result {
-        Ok(job) => tracing::info!(job, "renewing certificates that are due"),
-        Err(error) => tracing::error!(%error, "could not submit the renewal of certificates"),
-    });
-    if let Err(error) = term.handle.send(Command::Submit(Box::new(request), submitted)).await {
-        tracing::warn!(%error, "could not submit the renewal of certificates");
-    }
-}
-
-/// Whether a node's certificate is in the last third of its life, or its data certificate is. A node that has no certificate at all is not renewed but added.
-fn is_due(name: &NodeName, state: &v1::NodeState) -> bool {
-    let data_due = state.data_certificate_due && may_have_data_certificate(name);
-    !state.certificate_fingerprint.is_empty() && (state.certificate_days < RENEW_DAYS_LEFT || data_due)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn certificates_are_renewed_in_the_last_third_of_their_life() {
-        for (name, days, fingerprint, data_due, due) in [
-            ("node2", 364, "ab", false, false),
-            ("node2", 122, "ab", false, false),
-            ("node2", 121, "ab", false, true),
-            ("node2", -1, "ab", false, true),
-            ("node2", 0, "", false, false),
-            ("node2", 364, "ab", true, true),
-            ("node2", 0, "", true, false),
-            // It would be due for ever: its data certificate is never signed.
-            ("muster-master", 364, "ab", true, false),
-            ("muster-master", 121, "ab", true, true),
-        ] {
-            let state = v1::NodeState {
-                certificate_days: days,
-                certificate_fingerprint: fingerprint.to_owned(),
-                data_certificate_due: data_due,
-                ..v1::NodeState::default()
-            };
-            let found = is_due(&NodeName::parse(name).unwrap(), &state);
-            assert_eq!(found, due, "{name}, {days} days, fingerprint {fingerprint:?}, data {data_due}");
+        tasks::pass();
+        renewer.pass(&term.handle).await;
+        sleep(PASS_GAP).await;
+        tokio::select! {
+            () = sleep(PERIOD) => {}
+            () = term.handle.nodes.certificate_lapsed() => {}
         }
+    }
+}
+
+#[derive(Default)]
+struct Renewer {
+    /// The nodes that have not been seen with good certificates since their last renewal was submitted.
+    attempts: BTreeMap<NodeName, Backoff>,
+    submitter: Submitter,
+}
+
+impl Renewer {
+    async fn pass(&mut self, handle: &ClusterHandle) {
+        let mut nodes = self.due(handle);
+        if nodes.is_empty() || self.is_held(handle, &nodes) {
+            return;
+        }
+        // A cached state may predate a renewal.
+        let silent = ask_again(&handle.nodes, &nodes).await;
+        let confirmed = self.due(handle);
+        nodes.retain(|node| confirmed.contains(node) && !silent.contains(node));
+        if nodes.is_empty() || self.submitter.submit(handle, request(handle, &nodes)).await.is_none() {
+            return;
+        }
+        for node in nodes {
+            let before = self.attempts.get(&node).copied();
+            self.attempts.insert(node, Backoff::after(RETRIES, before, Instant::now()));
+        }
+    }
+
+    /// Returns the reachable nodes that are due and not in a pause, and forgets the attempts that have succeeded.
+    fn due(&mut self, handle: &ClusterHandle) -> BTreeSet<NodeName> {
+        let mut due = BTreeSet::new();
+        let Some(cluster) = handle.view.cluster() else { return due };
+        self.attempts.retain(|name, _| cluster.nodes.contains_key(name));
+        for node in cluster.nodes.values().filter(|node| !node.offline) {
+            let name = &node.name;
+            let Some((state, _)) = handle.nodes.state(name) else { continue };
+            if !is_renewal_due(&state, may_have_data_certificate(name), wall_clock_ms()) {
+                self.attempts.remove(name);
+                continue;
+            }
+            let is_paused = self.attempts.get(name).is_some_and(|it| !it.is_over(Instant::now()));
+            if !is_paused && handle.nodes.not_reached(name).is_none() {
+                due.insert(name.clone());
+            }
+        }
+        due
+    }
+
+    /// Whether the queue would not run a renewal, or already has one. That may be an operator's or an earlier master's.
+    fn is_held(&self, handle: &ClusterHandle, nodes: &BTreeSet<NodeName>) -> bool {
+        let is_renewing = handle.view.jobs().iter().any(|view| {
+            matches!(view.job.submission.op, Op::CertificatesRenew(_)) && view.job.phase.outcome().is_none()
+        });
+        is_renewing
+            || self.submitter.refusal(Instant::now()).is_some()
+            || handle.why_no_jobs().is_some()
+            || handle.view.queue_rules().obstacle(request(handle, nodes)).is_some()
+    }
+}
+
+fn request(handle: &ClusterHandle, nodes: &BTreeSet<NodeName>) -> Request {
+    let op = CertificatesRenew { nodes: nodes.iter().cloned().collect(), new_ca: false };
+    let reason = "certificates are due for renewal".to_owned();
+    let mut states = nodes.iter().filter_map(|node| handle.nodes.state(node));
+    if states.any(|(state, _)| has_lapsed(&state, wall_clock_ms())) {
+        urgent(op, reason)
+    } else {
+        routine(op, reason)
     }
 }

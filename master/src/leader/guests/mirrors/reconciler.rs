@@ -15,7 +15,7 @@ use muster_core::{
     names::{InstanceName, NodeName},
     ops::{MirrorsSettle, MirrorsSync, Op},
 };
-use muster_host::tasks;
+use muster_host::{tasks, wall_clock_ms};
 use muster_proto::v1;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use uuid::Uuid;
@@ -25,9 +25,12 @@ use super::{
     decide::{Verdict, decide, decide_guards, reason},
     observed::{ObservedMirrors, mirrors_of},
 };
-use crate::leader::{
-    cluster_handle::ClusterHandle,
-    reconcile::{BusyInstances, NodeStates, Submitter, ask_again, fresh_states, occupies, urgent},
+use crate::{
+    leader::{
+        cluster_handle::ClusterHandle,
+        reconcile::{BusyInstances, NodeStates, Submitter, ask_again, fresh_states, occupies, urgent},
+    },
+    nodes::certificates::has_lapsed,
 };
 
 /// How often mirrors are looked at.
@@ -65,7 +68,7 @@ struct Picture<'a> {
     /// How often nodes were connected to.
     connections: BTreeMap<NodeName, u64>,
     holds_resync: &'a HoldsResync,
-    /// Whether a filter or another job is in the way. Such an instance takes no turn from the others.
+    /// Whether a filter, another job or an invalid certificate is in the way. Such an instance takes no turn from the others.
     is_obstructed: Box<dyn Fn(&Need) -> bool + Send + 'a>,
 }
 
@@ -258,8 +261,12 @@ fn obstructions(handle: &ClusterHandle) -> impl Fn(&Need) -> bool + Send {
             occupies(job, is_sync) && (!is_sync(&job.submission.op) || queue_rules.is_held(job))
         })
     });
+    // No mirror connects without valid data certificates, and a failed sync would start a pause.
+    let awaits_renewal = move |node: &NodeName| {
+        handle.nodes.state(node).is_some_and(|(state, _)| has_lapsed(&state, wall_clock_ms()))
+    };
     move |need| {
-        (need.is_sync() && busy.contains(&need.name))
+        (need.is_sync() && (busy.contains(&need.name) || need.nodes().any(awaits_renewal)))
             || need
                 .op()
                 .is_some_and(|(op, reason)| handle.view.queue_rules().obstacle(urgent(op, reason)).is_some())

@@ -16,7 +16,10 @@ use super::{
     attempts::{Attempts, Phase},
     down::{Cause, DownGuest},
 };
-use crate::leader::reconcile::{BusyInstances, NodeStates, Timer, millis};
+use crate::{
+    leader::reconcile::{BusyInstances, NodeStates, Timer, millis},
+    nodes::certificates::has_lapsed,
+};
 
 /// More parallel boots would compete for the node's disks and CPUs, and delay the guests with the highest priority.
 const STARTS_PER_NODE_MAX: usize = 4;
@@ -38,6 +41,7 @@ pub(super) struct Observed<'a> {
     /// Returns why the queue would not run a guest's restart.
     pub(super) obstacle: &'a dyn Fn(&InstanceName, &DownGuest) -> Option<String>,
     pub(super) now: Instant,
+    pub(super) wall_ms: u64,
 }
 
 /// The reason why a guest is not started now.
@@ -53,6 +57,8 @@ pub(super) enum Wait {
     Turn(NodeName),
     /// The node of its consistent replica is not back; the guest starts without it when the timer ends.
     Secondary(NodeName, Timer),
+    /// Its mirrors cannot connect until the node's certificates are renewed.
+    Certificate(NodeName),
     Unreachable(NodeName),
     Offline(NodeName),
     Stopping(NodeName),
@@ -76,6 +82,11 @@ impl fmt::Display for Wait {
             Wait::Secondary(node, _) => write!(
                 f,
                 "its secondary {node} is not back, and a start without it costs a resync (waits up to {})",
+                duration(millis(SECONDARY_WAIT))
+            ),
+            Wait::Certificate(node) => write!(
+                f,
+                "the certificates of {node} must be renewed, and a start before that costs a resync (waits up to {})",
                 duration(millis(SECONDARY_WAIT))
             ),
             Wait::Unreachable(node) => write!(f, "its primary {node} is unreachable"),
@@ -140,7 +151,7 @@ fn verdict(observed: &Observed<'_>, name: &InstanceName, guest: &DownGuest) -> V
     let backoff = history.filter(|history| !history.backoff.is_over(observed.now)).map(|_| Wait::Backoff);
     let obstacle = || (observed.obstacle)(name, guest).map(Wait::Queue);
     let wait = observed.hold.clone().or_else(obstacle).or(backoff).or_else(|| secondary(observed, guest));
-    wait.map_or(Verdict::Start, Verdict::Wait)
+    wait.or_else(|| certificate(observed, guest)).map_or(Verdict::Start, Verdict::Wait)
 }
 
 /// Returns why the report that the guest is down cannot be acted on.
@@ -164,6 +175,22 @@ fn secondary(observed: &Observed<'_>, guest: &DownGuest) -> Option<Wait> {
     let timer = Timer::start(SECONDARY_WAIT, *observed.available_since.get(&guest.primary)?);
     (guest.cause != Cause::Crashed && !timer.is_over(observed.now))
         .then(|| Wait::Secondary(missing.clone(), timer))
+}
+
+/// Returns the wait for a node that has just come back with an invalid data certificate.
+fn certificate(observed: &Observed<'_>, guest: &DownGuest) -> Option<Wait> {
+    if guest.replica_nodes.is_empty() || guest.cause == Cause::Crashed {
+        return None;
+    }
+    for node in guest.replica_nodes.iter().chain([&guest.primary]) {
+        let Some(state) = observed.states.get(node) else { continue };
+        let Some(since) = observed.available_since.get(node) else { continue };
+        if has_lapsed(state, observed.wall_ms) && !Timer::start(SECONDARY_WAIT, *since).is_over(observed.now)
+        {
+            return Some(Wait::Certificate(node.clone()));
+        }
+    }
+    None
 }
 
 #[cfg(test)]
@@ -232,6 +259,7 @@ mod tests {
                 starting: [(node("node2"), self.starting)].into(),
                 hold: self.hold.clone(),
                 now: self.start + Duration::from_secs(seconds),
+                wall_ms: 0,
             };
             decide(&self.down, observed)
                 .into_iter()
@@ -298,6 +326,18 @@ mod tests {
         world.down.insert(instance_name("filtered1"), guest(Cause::Crashed));
         assert_eq!(world.verdict(0), Verdict::Wait(Wait::Queue("rejected".to_owned())));
         assert_eq!(world.verdicts(0)[1], ("web1".to_owned(), Verdict::Start));
+    }
+
+    #[test]
+    fn a_mirrored_guest_waits_one_minute_for_a_renewal() {
+        let data_certificate = Some(v1::CertificateDates { not_before_ms: 1, not_after_ms: 2 });
+        let state = Some(v1::NodeState { data_certificate, ..Default::default() });
+        let plain = World { state: state.clone(), ..World::new(guest(Cause::HostShutdown)) };
+        assert_eq!(plain.verdict(0), Verdict::Start);
+        let mirrored = DownGuest { replica_nodes: [node("node2")].into(), ..guest(Cause::HostShutdown) };
+        let waiting = World { state, ..World::new(mirrored) };
+        assert_eq!(waiting.verdict(59), Verdict::Wait(Wait::Certificate(node("node2"))));
+        assert_eq!(waiting.verdict(60), Verdict::Start);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use muster_core::{
     names::{InstanceName, NodeName},
     ops::{InstanceStart, MirrorsSettle, Op},
 };
-use muster_host::tasks;
+use muster_host::{tasks, wall_clock_ms};
 use tokio::time::sleep;
 
 use super::{
@@ -252,6 +252,7 @@ impl Reconciler {
             hold,
             obstacle: &|name, guest| self.obstacle(name, guest),
             now: Instant::now(),
+            wall_ms: wall_clock_ms(),
         };
         decide(&snapshot.down.to_restart, observed)
     }

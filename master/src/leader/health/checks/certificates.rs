@@ -1,17 +1,25 @@
 //! Checks of the cluster's keys and of the nodes' certificates.
 
 use muster_core::{
+    hooks::timestamp,
     model::{Cluster, Node},
     verify::VerifyCode,
 };
 use muster_host::wall_clock_ms;
-use muster_proto::v1;
+use muster_proto::{
+    transport::{CA_LIFETIME, START_EARLIER},
+    v1,
+};
 
 use super::findings::{Findings, listed};
-use crate::leader::state::LeaderState;
+use crate::{
+    leader::state::LeaderState,
+    nodes::certificates::{DAY_MS, Lapse, lacks_data_certificate, lapse, node_dates},
+    pki::ca::may_have_data_certificate,
+};
 
 /// Certificates with fewer days left are a warning: they should have renewed themselves.
-const CERTIFICATE_DAYS_MIN: i64 = 30;
+const CERTIFICATE_DAYS_MIN: u64 = 30;
 
 /// A CA with fewer days left is to be replaced.
 const CA_DAYS_MIN: i64 = 365;
@@ -23,6 +31,12 @@ pub(super) fn key_findings(term: &LeaderState, cluster: &Cluster, findings: &mut
     if days < CA_DAYS_MIN {
         let text = format!(
             "the certificate authority is valid for only {days} more days; to replace it, run {again}"
+        );
+        findings.warning("cluster", &cluster.name, VerifyCode::ClusterCertificate, text);
+    }
+    if days >= (CA_LIFETIME + START_EARLIER).whole_days() {
+        let text = format!(
+            "the certificate authority is not valid yet; if the master's clock is right, run {again}"
         );
         findings.warning("cluster", &cluster.name, VerifyCode::ClusterCertificate, text);
     }
@@ -50,12 +64,31 @@ pub(super) fn key_findings(term: &LeaderState, cluster: &Cluster, findings: &mut
     }
 }
 
-pub(super) fn certificate_findings(node: &Node, state: &v1::NodeState, findings: &mut Findings) {
-    if state.certificate_days < 0 {
-        let text = "its certificate has expired".to_owned();
-        findings.error("node", &node.name, VerifyCode::NodeCertificate, text);
-    } else if state.certificate_days < CERTIFICATE_DAYS_MIN {
-        let text = format!("its certificate is valid for only {} more days", state.certificate_days);
+pub(super) fn certificate_findings(node: &Node, state: &v1::NodeState, now_ms: u64, findings: &mut Findings) {
+    let remedy = format!("run gnt-cluster renew-certs {}", node.name);
+    for (what, dates) in [("certificate", node_dates(state)), ("data certificate", state.data_certificate)] {
+        let Some(dates) = dates else { continue };
+        // What only one clock finds is that clock's fault, which ENODETIME reports.
+        if lapse(dates, state.now_ms).is_some()
+            && let Some(lapse) = lapse(dates, now_ms)
+        {
+            let text = match lapse {
+                Lapse::Expired => format!("its {what} has expired; {remedy}"),
+                Lapse::NotValidYet => {
+                    format!("its {what} is not valid until {}; {remedy}", timestamp(dates.not_before_ms))
+                }
+            };
+            findings.error("node", &node.name, VerifyCode::NodeCertificate, text);
+            continue;
+        }
+        let days = dates.not_after_ms.saturating_sub(now_ms.min(state.now_ms)) / DAY_MS;
+        if days < CERTIFICATE_DAYS_MIN {
+            let text = format!("its {what} is valid for only {days} more days; {remedy}");
+            findings.warning("node", &node.name, VerifyCode::NodeCertificate, text);
+        }
+    }
+    if lacks_data_certificate(state) && may_have_data_certificate(&node.name) {
+        let text = format!("has no data certificate, which mirrors and migrations need; {remedy}");
         findings.warning("node", &node.name, VerifyCode::NodeCertificate, text);
     }
     if !node.fingerprints.contains(&state.certificate_fingerprint) {

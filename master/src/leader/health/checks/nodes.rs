@@ -7,6 +7,7 @@ use muster_core::{
     text::duration,
     verify::VerifyCode,
 };
+use muster_host::wall_clock_ms;
 use muster_proto::{convert::host::node_facts, v1};
 
 use super::{
@@ -74,7 +75,7 @@ pub(super) fn node_findings(
     task_findings(name, "node", &state.tasks, findings);
     host_findings(cluster, node, &state, findings);
     address_findings(cluster, node, &state, findings);
-    certificate_findings(node, &state, findings);
+    certificate_findings(node, &state, wall_clock_ms(), findings);
     file_findings(node, instances, &state, busy, findings);
     file_space(name, instances, &state, findings);
     served_findings(cluster, node, instances, &state, busy, findings);
