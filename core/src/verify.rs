@@ -138,6 +138,8 @@ codes! {
         "The master continues by itself. Find out why the host became unreachable.";
     NodeSerial = "ENODESERIAL", "Commits may be lost",
         "Compare the node's guests and disks with the instance list before any change.";
+    NodeSpace = "ENODESPACE", "Directory nearly full",
+        "Free space on that file system, or enlarge it.";
     NodeStopping = "ENODESTOPPING", "Node shutting down",
         "Wait for its reboot, or run the command in the message.";
     NodeStorage = "ENODESTORAGE", "Node storage",

@@ -46,6 +46,14 @@ impl SmallDisk {
         }
     }
 
+    /// Fills it until only so much is free.
+    pub(crate) fn fill_but(&self, mebibytes: u64) {
+        let file = fs::File::options().append(true).create(true).open(self.0.join("filler")).unwrap();
+        let disk = rustix::fs::statvfs(&self.0).unwrap();
+        let size = file.metadata().unwrap().len() + disk.f_bavail * disk.f_frsize - (mebibytes << 20);
+        rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, size).unwrap();
+    }
+
     pub(crate) fn make_room(&self) {
         fs::remove_file(self.0.join("filler")).unwrap();
     }

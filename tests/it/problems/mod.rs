@@ -3,6 +3,7 @@
 mod events;
 mod outages;
 mod receivers;
+mod space;
 mod targets;
 
 use std::{fs, path::Path, process::Child};

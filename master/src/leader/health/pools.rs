@@ -1,7 +1,7 @@
 //! Polls the nodes for the state of the added storage pools, which placement uses. It is kept only in memory: a pool without
-//! a report objects to nothing.
+//! a report objects to nothing. The same task tells the nodes of new remotes whose space they must report.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream};
 use muster_core::{
@@ -16,7 +16,14 @@ use muster_host::tasks;
 use muster_proto::v1;
 use tokio::time::{Instant, sleep};
 
-use crate::leader::state::LeaderState;
+use crate::{
+    leader::{
+        cluster_handle::ClusterHandle,
+        reconcile::{ask_again, fresh_states},
+        state::LeaderState,
+    },
+    nodes::space::remote_directories,
+};
 
 /// Between two polls of all pools, and of those that fail or are full.
 const POLL_PERIOD: Duration = Duration::from_secs(60);
@@ -89,12 +96,31 @@ pub(crate) fn doubtful<'a>(term: &LeaderState, cluster: &'a Cluster) -> Vec<(&'a
     pairs
 }
 
+/// Asks again the nodes that report the space of other remotes than they should. The request names the right ones.
+async fn announce_remotes(handle: &ClusterHandle) {
+    let Some(cluster) = handle.view.cluster() else { return };
+    let mut outdated = BTreeSet::new();
+    for (node, state) in fresh_states(&handle.nodes, &cluster) {
+        // Releases before 0.4.0 report no directories.
+        if state.directories.is_empty() {
+            continue;
+        }
+        let reported = state.directories.iter().filter(|it| it.kind() == v1::DirectoryKind::Remote);
+        let wanted = remote_directories(&cluster, &node).map(|it| it.location.as_str());
+        if !wanted.eq(reported.map(|it| it.path.as_str())) {
+            outdated.insert(node);
+        }
+    }
+    ask_again(&handle.nodes, &outdated).await;
+}
+
 /// Polls until it is dropped.
 pub(crate) async fn run(term: Arc<LeaderState>) {
     let mut polled = Instant::now();
     loop {
         tasks::pass();
         sleep(RETRY_PERIOD).await;
+        announce_remotes(&term.handle).await;
         let Some(cluster) = term.handle.view.cluster().filter(|cluster| !cluster.pools.is_empty()) else {
             continue;
         };

@@ -70,6 +70,7 @@ fn by_code(code: VerifyCode) -> Fix {
         | Code::NodeNetwork
         | Code::NodeOrphan
         | Code::NodeSerial
+        | Code::NodeSpace
         | Code::NodeStopping
         | Code::NodeTask
         | Code::NodeTime

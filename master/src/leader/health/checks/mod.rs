@@ -5,6 +5,7 @@
 //! | `findings`, `busy` | the list of findings, and the objects to skip because jobs are changing them |
 //! | `cluster` | failed cleanups and undos, blocked jobs, the epoch, the master address |
 //! | `certificates`, `versions` | keys and certificates; releases and store replicas |
+//! | `space` | free space in the directories that Muster fills |
 //! | `nodes`, `files`, `capacity` | each node's reachability, clock and hypervisor; its files; its resources |
 //! | `backups`, `exports`, `pools`, `backlog` | backup schedules; lost backups; storage pools; missed post hooks |
 //! | `instances`, `mirrors` | guests, and the replicas of their disks |
@@ -31,6 +32,7 @@ mod nodes;
 mod offsite;
 mod pools;
 mod recovery;
+mod space;
 mod tasks;
 mod versions;
 

@@ -12,7 +12,8 @@ use muster_proto::{convert::host::node_facts, v1};
 
 use super::{
     busy::Busy, certificates::certificate_findings, files::file_findings, findings::Findings,
-    mirrors::served_findings, pools::file_space, tasks::task_findings, versions::version_findings,
+    mirrors::served_findings, pools::file_space, space::space_findings, tasks::task_findings,
+    versions::version_findings,
 };
 use crate::leader::state::LeaderState;
 
@@ -76,6 +77,7 @@ pub(super) fn node_findings(
     host_findings(cluster, node, &state, findings);
     address_findings(cluster, node, &state, findings);
     certificate_findings(node, &state, wall_clock_ms(), findings);
+    space_findings(cluster, node, &state, findings);
     file_findings(node, instances, &state, busy, findings);
     file_space(name, instances, &state, findings);
     served_findings(cluster, node, instances, &state, busy, findings);
