@@ -51,6 +51,8 @@ codes! {
         "Move the instance, or add it to a schedule on another node.";
     BackupOwner = "EBACKUPOWNER", "Backups of an unknown owner",
         "Upgrade their node, or verify them and remove the damaged ones.";
+    ClientCertificate = "ECLIENTCERT", "Client certificate expiring",
+        "Revoke it with gnt-cluster client-cert revoke, and sign a new one if it is still needed.";
     ClusterBackup = "ECLUSTERBACKUP", "Outdated backup schedule",
         "Correct its instances and tags, or remove it.";
     ClusterCertificate = "ECLUSTERCERT", "Cluster keys",
@@ -152,6 +154,10 @@ codes! {
         "Install the same release on all nodes, and restart their daemons.";
     Notification = "ENOTIFY", "Notifications not delivered",
         "Check the receiver, then run gnt-cluster notify test. The master retries by itself.";
+    Token = "ETOKEN", "API token expiring",
+        "Give its program a new token from gnt-token add, then remove the old one with gnt-token remove.";
+    WebCertificate = "EWEBCERT", "Web console's certificate expiring",
+        "Install a new cert.pem and key.pem on that host, then run systemctl reload muster-web.";
 }
 
 codes! {

@@ -365,6 +365,19 @@ pub struct ReportLoginRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportLoginResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportCertificateRequest {
+    /// The gateway's host name and port, as HOST:PORT.
+    #[prost(string, tag = "1")]
+    pub server: ::prost::alloc::string::String,
+    /// Milliseconds since 1970.
+    #[prost(uint64, tag = "2")]
+    pub not_before_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub not_after_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportCertificateResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogoutRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1308,6 +1321,31 @@ pub mod login_service_client {
                 .insert(GrpcMethod::new("muster.v1.LoginService", "ReportLogin"));
             self.inner.unary(req, path, codec).await
         }
+        /// Tells the dates of the gateway's own server certificate. The master forgets a report after two minutes.
+        pub async fn report_certificate(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReportCertificateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReportCertificateResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.LoginService/ReportCertificate",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.LoginService", "ReportCertificate"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1344,6 +1382,14 @@ pub mod login_service_server {
             request: tonic::Request<super::ReportLoginRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ReportLoginResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Tells the dates of the gateway's own server certificate. The master forgets a report after two minutes.
+        fn report_certificate(
+            &self,
+            request: tonic::Request<super::ReportCertificateRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ReportCertificateResponse>,
             tonic::Status,
         >> + std::marker::Send;
     }
@@ -1589,6 +1635,52 @@ pub mod login_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReportLoginSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.LoginService/ReportCertificate" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportCertificateSvc<T: LoginService>(pub Arc<T>);
+                    impl<
+                        T: LoginService,
+                    > tonic::server::UnaryService<super::ReportCertificateRequest>
+                    for ReportCertificateSvc<T> {
+                        type Response = super::ReportCertificateResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReportCertificateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as LoginService>::report_certificate(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportCertificateSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -122,11 +122,14 @@ fn certify(
     Ok(CertifiedKey::new(chain.to_vec(), key))
 }
 
+pub(crate) fn host_name() -> Result<String, FileError> {
+    let path = Path::new("/proc/sys/kernel/hostname");
+    Ok(fs::read_to_string(path).map_err(failed("read", path))?.trim().to_owned())
+}
+
 /// Creates both files. The key is in the certificate's file until it has its own, so a crash at any point leaves a usable pair.
 fn create(certificate: &Path, key: &Path) -> Result<(), CertificateError> {
-    let host = Path::new("/proc/sys/kernel/hostname");
-    let host = fs::read_to_string(host).map_err(failed("read", host))?;
-    let mut wanted = CertificateParams::new(vec![host.trim().to_owned(), "localhost".to_owned()])?;
+    let mut wanted = CertificateParams::new(vec![host_name()?, "localhost".to_owned()])?;
     let now = OffsetDateTime::now_utc();
     (wanted.not_before, wanted.not_after) = (now - Duration::days(1), now + LIFETIME);
     let pair = KeyPair::generate()?;

@@ -5,6 +5,7 @@ mod auth;
 mod certificate;
 mod console;
 mod deadline;
+mod expiry;
 mod graphs;
 mod listener;
 mod login;
@@ -88,9 +89,12 @@ async fn run(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     tokio::spawn(Reloads::listen()?.serve(move || reloader.reload()));
     graphs::open(&config.state_dir);
     let connection = Connection { master: config.master, cert: config.cert, key: config.key, ca: config.ca };
+    let host = certificate::host_name().unwrap_or_else(|_| config.listen.ip().to_string());
+    let server = format!("{host}:{}", config.listen.port());
     let connect = async || {
         let master = Master::connect(connection.clone()).await?;
         graphs::sample_nodes(master.clone());
+        expiry::report(master.clone(), settings.clone(), server.clone());
         Ok(Arc::new(Site::new(master, logins.clone(), settings.clone())))
     };
     let handler = watch::Sender::new(handler_from(connect().await)?);

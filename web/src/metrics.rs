@@ -11,9 +11,13 @@ mod tasks;
 use std::{collections::BTreeMap, fmt::Write};
 
 use muster_client::{Master, ask as ask_master};
-use muster_proto::v1::{
-    ClusterInfo, GetClusterRequest, GetMetricsRequest, GetMetricsResponse, GetQueueRequest, InstanceInfo,
-    ListInstancesRequest, ListNodesRequest, NodeInfo, NodeState, QueueInfo,
+use muster_host::wall_clock_ms;
+use muster_proto::{
+    transport::leaf_expiry_ms,
+    v1::{
+        ClusterInfo, GetClusterRequest, GetMetricsRequest, GetMetricsResponse, GetQueueRequest, InstanceInfo,
+        ListInstancesRequest, ListNodesRequest, NodeInfo, NodeState, QueueInfo,
+    },
 };
 
 use crate::answer::Refusal;
@@ -126,6 +130,12 @@ fn of_cluster(page: &mut Page, cluster: &ClusterInfo, queue: &QueueInfo) {
         "Time until the cluster's certificate authority expires.",
         cluster.ca_days * DAY_S,
     );
+    let expiry = "client_certificate_expiry_seconds";
+    page.head(expiry, "gauge", "Time until a client or gateway certificate expires.");
+    for client in &cluster.clients {
+        let left_ms = i128::from(leaf_expiry_ms(client.created_ms)) - i128::from(wall_clock_ms());
+        page.line(expiry, &[("client", &client.name)], left_ms / 1000);
+    }
     let is_paused = u8::from(cluster.watcher_paused_ms.is_some());
     page.gauge("watcher_paused", "Whether automatic restarts are paused.", is_paused);
     page.head("jobs", "gauge", "Number of active jobs, by state.");

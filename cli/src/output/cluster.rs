@@ -1,6 +1,9 @@
 //! Output for the cluster, its job queue, its client certificates and the findings of `gnt-cluster verify`.
 
-use muster_proto::v1::{ClientInfo, ClusterInfo, HookPolicy, QueueInfo, VerifyFinding, VerifyResponse};
+use muster_proto::{
+    transport::leaf_expiry_ms,
+    v1::{ClientInfo, ClusterInfo, HookPolicy, QueueInfo, VerifyFinding, VerifyResponse},
+};
 use serde_json::{Value as Json, json};
 
 use super::{
@@ -211,6 +214,7 @@ pub(crate) const CLIENT_FIELDS: &[Field<ClientInfo>] = &[
     field("role", "Role", |client: &ClientInfo| Value::text(&client.role)),
     field("gateway", "Gateway", |client: &ClientInfo| Value::Bool(client.gateway)),
     field("ctime", "CTime", |client: &ClientInfo| Value::Time(client.created_ms)),
+    field("expires", "Expires", |client: &ClientInfo| Value::Time(leaf_expiry_ms(client.created_ms))),
     field("fingerprint", "Fingerprint", |client: &ClientInfo| Value::text(&client.fingerprint)),
     field("project", "Project", |client: &ClientInfo| Value::text(client.project())),
 ];

@@ -16,7 +16,7 @@ pub struct Finding {
     pub error: bool,
     pub code: VerifyCode,
     pub condition: Option<GuestCondition>,
-    /// `cluster`, `node`, `instance`, or a notification `target`.
+    /// `cluster`, `node`, `instance`, a notification `target`, a `client` certificate, a `token` or a web `console`.
     pub object_type: String,
     pub object: String,
     pub text: String,
@@ -47,6 +47,8 @@ pub enum Key {
     Instance(VerifyCode, Uuid),
     Target(String),
     Cluster(VerifyCode),
+    /// A client certificate, a token or a console's certificate, by its name.
+    Credential(VerifyCode, String),
 }
 
 impl fmt::Display for Key {
@@ -56,6 +58,7 @@ impl fmt::Display for Key {
             Key::Node(code, node) => write!(f, "node/{node}/{}", code.as_str()),
             Key::Instance(code, uuid) => write!(f, "instance/{uuid}/{}", code.as_str()),
             Key::Target(name) => write!(f, "target/{name}"),
+            Key::Credential(code, name) => write!(f, "credential/{name}/{}", code.as_str()),
             Key::Cluster(code) => write!(f, "cluster/{}", code.as_str()),
         }
     }
@@ -89,6 +92,7 @@ impl Finding {
             (Some(owner), _) => Key::Instance(self.code, owner.instance),
             (None, "node") => Key::Node(self.code, self.object.clone()),
             (None, "target") => Key::Target(self.object.clone()),
+            (None, "client" | "token" | "console") => Key::Credential(self.code, self.object.clone()),
             (None, _) => Key::Cluster(self.code),
         }
     }

@@ -132,4 +132,17 @@ impl LoginService for Logins {
         });
         Ok(Response::new(v1::ReportLoginResponse {}))
     }
+
+    async fn report_certificate(
+        &self,
+        request: Request<v1::ReportCertificateRequest>,
+    ) -> Answer<v1::ReportCertificateResponse> {
+        gateway(&request)?;
+        let v1::ReportCertificateRequest { server, not_before_ms, not_after_ms } = request.into_inner();
+        if !Subject::is_name(&server) {
+            return Err(Status::invalid_argument("server is not one line of 1 to 255 bytes"));
+        }
+        self.0.problems.consoles.report(server, v1::CertificateDates { not_before_ms, not_after_ms })?;
+        Ok(Response::new(v1::ReportCertificateResponse {}))
+    }
 }

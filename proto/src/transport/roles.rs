@@ -277,6 +277,7 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.LoginService/BeginOidcLogin", Roles::READER),
     ("/muster.v1.LoginService/Login", Roles::READER),
     ("/muster.v1.LoginService/ReportLogin", Roles::READER),
+    ("/muster.v1.LoginService/ReportCertificate", Roles::READER),
     // Master daemons of master candidates, for each other.
     ("/muster.v1.MasterService/Exchange", Roles::MASTER),
     ("/muster.v1.MasterService/TakeCopy", Roles::MASTER),

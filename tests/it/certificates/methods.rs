@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 136] = [
+const TABLE: [(&str, Callers); 137] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -56,6 +56,7 @@ const TABLE: [(&str, Callers); 136] = [
     ("/muster.v1.LoginService/BeginOidcLogin", READERS),
     ("/muster.v1.LoginService/Login", READERS),
     ("/muster.v1.LoginService/ReportLogin", READERS),
+    ("/muster.v1.LoginService/ReportCertificate", READERS),
     ("/muster.v1.JobService/GetJob", READERS),
     ("/muster.v1.JobService/ListJobs", READERS),
     ("/muster.v1.JobService/FollowJob", READERS),
@@ -196,7 +197,7 @@ fn is_as_expected(path: &str, role: &str, expected: Expected, answer: &Result<()
             // Whoever may ask must have a token to get anything.
             message.starts_with("the token is invalid")
         }
-        Expected::Passes if path.ends_with("Login") => {
+        Expected::Passes if path.ends_with("Login") || path.ends_with("/ReportCertificate") => {
             code == Code::Unimplemented || message.ends_with("signed without --gateway")
         }
         // Only the host's own socket may stop all of its guests. A master daemon does not have the service.

@@ -6,6 +6,7 @@ mod clock;
 mod contexts;
 mod doors;
 mod enrolment;
+mod expiry;
 mod grants;
 mod greedy;
 mod kinds;

@@ -56,7 +56,7 @@ const RULES: [(Rule, &str); 7] = [
         "CreateToken ListPending RejectPending ArchiveJobs SetQueue PutJobFilter DeleteJobFilter \
          SetWatcher Backup ExportKeys RunCommand CopyFile CheckImageName UploadImage PlanOvfImport \
          DiscardUpload SyncHookSet RunAgain ListHookCases Rehearse RehearseLoss EndSessions SearchAudit \
-         BeginOidcLogin Login ReportLogin Health ServerReflection MasterService \
+         BeginOidcLogin Login ReportLogin ReportCertificate Health ServerReflection MasterService \
          AgentService HookService NodeService HostShutdownService NodeImageService \
          TransferService NodeCommandService NotificationService AddSilence RemoveSilence \
          ListRemoteBackups StoreRemoteSecrets",

@@ -30,7 +30,7 @@ use serde_json::{Value, json};
 
 pub(crate) use self::metrics::checked_metrics;
 use crate::harness::{
-    cluster::{Cluster, STATE_LIMIT, devcluster_program, start, wait_until},
+    cluster::{Cluster, Output, STATE_LIMIT, devcluster_program, start, wait_until},
     python::{python, tests_dir},
     tools::not_run,
 };
@@ -41,6 +41,12 @@ pub(crate) struct Web {
     pub(crate) address: String,
     /// Holds its certificate and its users file.
     pub(crate) directory: PathBuf,
+}
+
+impl Web {
+    pub(crate) fn reload(&self) -> Output {
+        crate::daemons::reload::request("muster-web", &self.process.id().to_string())
+    }
 }
 
 impl Drop for Web {

@@ -1,5 +1,6 @@
 //! The records of what has happened, and their delivery: the event log, open problems, notifications and event hooks.
 
+pub(crate) mod credentials;
 pub(crate) mod durable;
 pub(crate) mod event_hooks;
 pub(crate) mod event_log;

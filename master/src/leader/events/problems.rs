@@ -14,7 +14,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::durable::Durable;
+use super::{
+    credentials::{Consoles, TokenUse},
+    durable::Durable,
+};
 use crate::store::{Records, ValueError, decode, event::GuestStatus, keys, with_prefix};
 
 /// Twice the longest pause between two passes.
@@ -41,6 +44,8 @@ pub(crate) struct Problems {
     /// The snapshot of the last pass whose events are committed.
     pub(crate) latest: ArcSwapOption<Snapshot>,
     pub(crate) guests: Mutex<HashMap<Uuid, GuestStatus>>,
+    pub(crate) token_use: TokenUse,
+    pub(crate) consoles: Consoles,
 }
 
 impl Problems {
@@ -53,6 +58,8 @@ impl Problems {
             silences: Durable::load(records, keys::SILENCES)?,
             latest: ArcSwapOption::empty(),
             guests: Mutex::new(guests.collect::<Result<_, _>>()?),
+            token_use: TokenUse::load(records)?,
+            consoles: Consoles::default(),
         })
     }
 
@@ -66,5 +73,6 @@ impl Problems {
         self.silences.clear();
         self.latest.store(None);
         lock(&self.guests).clear();
+        self.token_use.clear();
     }
 }

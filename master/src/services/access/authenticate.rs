@@ -109,7 +109,11 @@ pub(super) fn authenticate(term: &LeaderState, origin: &Origin) -> Result<Princi
     let has_session = session.is_some();
     let (caller, rights) = match session {
         Some(caller) => gateway(direct.as_ref()).map(|_| (caller.clone(), access.rights_of(&caller)))?,
-        None => token(access, hash)?,
+        None => {
+            let bearer = token(access, hash)?;
+            term.problems.token_use.note(hash, wall_clock_ms());
+            bearer
+        }
     };
     let certified = direct.as_ref().filter(|it| it.is_gateway && it.caller.kind == CallerKind::Certificate);
     let ceiling = certified.and_then(|gateway| gateway.own.cluster);

@@ -51,6 +51,8 @@ fn parse(term: &LeaderState, cluster: &Cluster, request: v1::AddSilenceRequest) 
         return Err(format!("the reason is longer than {REASON_CHARS_MAX} characters"));
     }
     let targets = term.notifier.names();
+    let tokens = Vec::from_iter(cluster.access.tokens.values().map(|it| format!("{}/{}", it.user, it.name)));
+    let consoles = term.problems.consoles.reported();
     let known: Vec<&str> = match object_type.as_str() {
         "" if code.is_some() && object.is_empty() => vec![""],
         "" => return Err("a silence needs a code, or an object with its type".to_owned()),
@@ -58,6 +60,9 @@ fn parse(term: &LeaderState, cluster: &Cluster, request: v1::AddSilenceRequest) 
         "node" => cluster.nodes.keys().map(|it| it.as_str()).collect(),
         "instance" => cluster.instances.keys().map(|it| it.as_str()).collect(),
         "target" => targets.iter().map(String::as_str).collect(),
+        "client" => cluster.clients.keys().map(|it| it.as_str()).collect(),
+        "token" => tokens.iter().map(String::as_str).collect(),
+        "console" => consoles.keys().map(String::as_str).collect(),
         other => return Err(format!("there is no object type {other:.80}")),
     };
     if !known.contains(&&*object) {

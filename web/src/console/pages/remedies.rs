@@ -53,7 +53,9 @@ fn by_code(code: VerifyCode) -> Fix {
         Code::ClusterVerify | Code::NodeHooks => Fix::Open(Tab::HOOKS),
         Code::NodeLoad => Fix::Open(Tab::BALANCE),
         Code::Notification => Fix::Open(Tab::NOTIFICATIONS),
+        Code::Token => Fix::Open(Tab::ACCESS),
         Code::Cleanup
+        | Code::ClientCertificate
         | Code::ClusterCertificate
         | Code::ClusterEpoch
         | Code::HookSet
@@ -74,7 +76,8 @@ fn by_code(code: VerifyCode) -> Fix {
         | Code::NodeStopping
         | Code::NodeTask
         | Code::NodeTime
-        | Code::NodeVersion => Fix::Manual,
+        | Code::NodeVersion
+        | Code::WebCertificate => Fix::Manual,
     }
 }
 

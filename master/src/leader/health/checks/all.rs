@@ -17,6 +17,7 @@ use super::{
     busy::Busy,
     capacity::capacity_findings,
     cluster::{self, cluster_findings},
+    credentials::credential_findings,
     findings::Findings,
     guest_advice::guest_advice,
     host_failures::host_failure_findings,
@@ -40,6 +41,7 @@ pub(crate) fn check(
 ) -> Findings {
     let mut findings = Findings::default();
     cluster_findings(term, cluster, &mut findings);
+    credential_findings(term, cluster, wall_clock_ms(), &mut findings);
     task_findings(&cluster.master, "master", &task_states(), &mut findings);
     watcher_findings(cluster, term.watcher.paused_for(), &mut findings);
     host_failure_findings(term, cluster, &mut findings);

@@ -5,6 +5,7 @@
 //! | `findings`, `busy` | the list of findings, and the objects to skip because jobs are changing them |
 //! | `cluster` | failed cleanups and undos, blocked jobs, the epoch, the master address |
 //! | `certificates`, `versions` | keys and certificates; releases and store replicas |
+//! | `credentials` | the expiry of client certificates, API tokens and the certificates of web consoles |
 //! | `space` | free space in the directories that Muster fills |
 //! | `nodes`, `files`, `capacity` | each node's reachability, clock and hypervisor; its files; its resources |
 //! | `backups`, `exports`, `pools`, `backlog` | backup schedules; lost backups; storage pools; missed post hooks |
@@ -21,6 +22,7 @@ mod busy;
 mod capacity;
 mod certificates;
 mod cluster;
+mod credentials;
 pub(crate) mod exports;
 mod files;
 mod findings;

@@ -39,6 +39,9 @@ pub(crate) async fn run_problems(term: Arc<LeaderState>) {
         tasks::pass();
         sleep(TICK).await;
         let Some(cluster) = term.handle.view.cluster() else { continue };
+        if let Err(error) = term.problems.token_use.save(&term.handle, &cluster).await {
+            tracing::debug!(%error, "could not record the use of tokens");
+        }
         let inputs = Inputs::of(&term.handle, &cluster);
         let (factor, longest) = if inputs.away != seen.away || term.problems.tracker.load().is_due(now()) {
             URGENT
