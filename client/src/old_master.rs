@@ -65,6 +65,10 @@ fn fields_of_0_4_0(request: &SubmitRequest) -> Vec<&'static str> {
         Some(Operation::InstanceRestore(op)) if !op.overwrite_disks.is_empty() => vec!["overwrite_disks"],
         Some(Operation::SiteRestore(_)) => vec!["the restore of a site"],
         Some(Operation::RemoteCheck(op)) if op.accept_loss => vec!["accept_loss"],
+        Some(
+            Operation::ClusterInit(v1::ClusterInit { defaults: Some(defaults), .. })
+            | Operation::ClusterModify(v1::ClusterModify { defaults: Some(defaults), .. }),
+        ) if !defaults.upkeep.is_empty() => vec!["defaults.upkeep"],
         _ => Vec::new(),
     }
 }

@@ -11360,6 +11360,12 @@ pub struct DefaultsChange {
     /// The limit of each disk copy and resync, in MiB/s; 0 for none.
     #[prost(uint32, optional, tag = "7")]
     pub copy_bandwidth: ::core::option::Option<u32>,
+    /// The retention of history and the scheduled checks, as in gnt-cluster modify --upkeep.
+    #[prost(map = "string, string", tag = "8")]
+    pub upkeep: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// A list that replaces another one. Unset leaves that unchanged.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17092,6 +17098,9 @@ pub struct ClusterInfo {
     /// The caller has roles only in projects. caller_role is the highest of them, and what concerns the hosts is unset.
     #[prost(bool, tag = "95")]
     pub caller_confined: bool,
+    /// The retention of history and the scheduled checks. Empty before 0.4.0.
+    #[prost(message, repeated, tag = "96")]
+    pub upkeep: ::prost::alloc::vec::Vec<Parameter>,
 }
 /// The progress of gnt-cluster roll.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

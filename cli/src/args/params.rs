@@ -9,7 +9,7 @@ use muster_core::{
     ipolicy::PolicyChange,
     params::{
         BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides, ParamChange, ParamError, ParamSet,
-        Params, PrivateOsParams, RESET, SecretOsParams,
+        Params, PrivateOsParams, RESET, SecretOsParams, UpkeepParams,
         syntax::{self, Item},
     },
 };
@@ -162,6 +162,10 @@ pub(crate) struct DefaultsFlags {
     /// Limit of each disk copy and resync, in MiB/s
     #[arg(long, value_name = "RATE|none", value_parser = super::amounts::bandwidth, allow_hyphen_values = true)]
     pub(crate) copy_bandwidth: Option<u32>,
+    /// Retention of history and scheduled checks, for example delete_jobs_after=90d,verify_every=12h
+    #[arg(long, value_name = "LIST", value_parser = ParamChange::<UpkeepParams>::parse)]
+    #[arg(allow_hyphen_values = true, long_help = help::<UpkeepParams>("Retention of history and scheduled checks"))]
+    pub(crate) upkeep: Vec<ParamChange<UpkeepParams>>,
     #[command(flatten)]
     pub(crate) keys: DefaultKeyFlags,
     #[command(flatten)]
@@ -177,8 +181,9 @@ fn default_allocator(text: &str) -> Result<String, String> {
 
 impl DefaultsFlags {
     /// The IDs of the flags, without those of the policy.
-    pub(super) const IDS: [&str; 11] = [
+    pub(super) const IDS: [&str; 12] = [
         "copy_bandwidth",
+        "upkeep",
         "hv",
         "be",
         "nic_parameters",

@@ -233,6 +233,7 @@ fn defaults_change(flags: &DefaultsFlags, short: &GuestParameters) -> Result<Def
         ipolicy: flags.policy_change()?,
         ssh_keys: cloud_init::default_keys(&flags.keys)?,
         copy_bandwidth: flags.copy_bandwidth,
+        upkeep: merged(&flags.upkeep)?,
     })
 }
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use muster_client::fields::hypervisor;
-use muster_core::params::{BeParams, DiskParams, HvParams, Layer, NicParams, Params, REDACTED};
+use muster_core::params::{BeParams, DiskParams, HvParams, Layer, NicParams, Params, REDACTED, UpkeepParams};
 use muster_proto::{
     convert::params::policy as parse_policy,
     v1::{ClusterInfo, OsDefaults, Parameter},
@@ -31,7 +31,9 @@ pub(super) fn yaml(cluster: &ClusterInfo) -> Yaml {
     let os_hv = by_os(|os| &os.hv_params).map(|(os, values)| (os, Yaml::map([(hypervisor, values)])));
     let private = cluster.os_defaults.iter().filter(|os| !os.os_params_private.is_empty());
     let private = private.map(|os| (os.os.as_str(), params::overrides(&redacted(os))));
-    Yaml::map([
+    let upkeep = Yaml::map(params::plain::<UpkeepParams>(&cluster.upkeep, Layer::Cluster));
+    let upkeep = (!cluster.upkeep.is_empty()).then_some(("Upkeep", upkeep));
+    let of_ganeti = [
         ("Cluster name", Yaml::text(&cluster.name)),
         ("Cluster UUID", Yaml::text(&cluster.uuid)),
         ("Master node", Yaml::text(&cluster.master)),
@@ -46,7 +48,8 @@ pub(super) fn yaml(cluster: &ClusterInfo) -> Yaml {
         ("Default nic parameters", under::<NicParams>("default", &cluster.nic_params)),
         ("Default disk parameters", under::<DiskParams>("default", &cluster.disk_params)),
         ("Instance policy - limits for instances", policy::yaml(&parse_policy(&cluster.ipolicy), None)),
-    ])
+    ];
+    Yaml::map(of_ganeti.into_iter().chain(upkeep))
 }
 
 pub(super) fn json(cluster: &ClusterInfo) -> Json {
@@ -59,6 +62,7 @@ pub(super) fn json(cluster: &ClusterInfo) -> Json {
         "nic": params::json::<NicParams>(&cluster.nic_params),
         "disk": params::json::<DiskParams>(&cluster.disk_params),
         "os": cluster.os_defaults.iter().map(of_os).collect::<Json>(),
+        "upkeep": params::json::<UpkeepParams>(&cluster.upkeep),
         "ssh_keys": cluster.ssh_keys,
         "ipolicy": policy::json(&parse_policy(&cluster.ipolicy)),
     })

@@ -12,7 +12,7 @@ use crate::{
     networks::Connection,
     params::{
         BeParams, DiskParams, HvParams, Layer, NicParams, OsParams, Overrides, Params, PrivateOsParams,
-        resolve,
+        UpkeepParams, resolve,
     },
 };
 
@@ -42,6 +42,8 @@ pub struct Defaults {
     /// The limit of each disk copy and resync, in MiB/s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub copy_bandwidth: Option<NonZeroU32>,
+    #[serde(skip_serializing_if = "Overrides::is_empty")]
+    pub upkeep: Overrides<UpkeepParams>,
 }
 
 /// The defaults for the instances of one OS definition or variant.
@@ -61,6 +63,10 @@ fn flatten<T: Params>(layers: &Layers<'_, T>) -> T {
 }
 
 impl Defaults {
+    pub fn upkeep(&self) -> UpkeepParams {
+        resolve(&[&self.upkeep])
+    }
+
     /// Iterates over the defaults of an OS, and then those of its variant.
     pub(crate) fn of_os<'a>(&'a self, os: &OsName) -> impl Iterator<Item = &'a OsDefaults> + use<'a> {
         let of_base = os.variant().and_then(|_| self.os.get(&os.base()));

@@ -1,4 +1,4 @@
-//! Hypervisor, backend, disk, NIC and OS parameters: strings at the edges, types inside, and one table row each.
+//! Hypervisor, backend, disk, NIC, OS and upkeep parameters: strings at the edges, types inside, and one table row each.
 //!
 //! # Adding a parameter
 //!
@@ -28,6 +28,7 @@ pub mod syntax;
 mod table;
 #[cfg(test)]
 mod tests;
+mod upkeep;
 mod value;
 
 pub use be::{BeParams, OnFailure};
@@ -47,4 +48,5 @@ pub use node_filter::{NodeFields, NodeFilter};
 pub use os::{OsParams, PrivateOsParams, REDACTED, SecretOsParams};
 pub use overrides::{Overrides, ParamChange, RESET};
 pub use table::{Applies, ParamDef, ParamSet, Params, Support};
+pub use upkeep::{Period, SizeLimit, UpkeepParams};
 pub use value::{CdromImage, Count, HostPath, Line, Memory, ParamValue, ValueKind};

@@ -33,6 +33,7 @@ fn rows_are_unique_documented_and_have_canonical_defaults() {
     check_table::<HvParams>();
     check_table::<BeParams>();
     check_table::<DiskParams>();
+    check_table::<UpkeepParams>();
     check_table::<NicParams>();
 }
 

@@ -54,6 +54,7 @@ pub fn cluster_info(cluster: &Cluster) -> v1::ClusterInfo {
         be_params: inherited(&defaults.be),
         nic_params: inherited(&defaults.nic),
         disk_params: inherited(&defaults.disk),
+        upkeep: inherited(&defaults.upkeep),
         os_defaults: os_defaults.collect(),
         ipolicy: defaults.ipolicy.to_pairs().into_iter().collect(),
         ganeti_compat: cluster.ganeti_compat,

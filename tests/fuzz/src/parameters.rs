@@ -8,7 +8,7 @@ use muster_core::{
     ipolicy::{InstancePolicy, PolicyChange},
     params::{
         BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides, ParamChange, ParamError, ParamSet,
-        Params, resolve, syntax,
+        Params, UpkeepParams, resolve, syntax,
     },
     spec::GuestSpec,
 };
@@ -44,6 +44,7 @@ fn read_text(text: &str) {
     table::<HvParams>(text);
     table::<BeParams>(text);
     table::<DiskParams>(text);
+    table::<UpkeepParams>(text);
     table::<NicParams>(text);
     family::<OsParams>(text);
     devices::<DiskSettings>(text);
@@ -131,7 +132,8 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         "\u{1b}[2J=\u{7},\u{9b}",
     ];
     let rows = defaults::<HvParams>().chain(defaults::<BeParams>());
-    let rows = rows.chain(defaults::<DiskParams>()).chain(defaults::<NicParams>());
+    let rows =
+        rows.chain(defaults::<DiskParams>()).chain(defaults::<NicParams>()).chain(defaults::<UpkeepParams>());
     let texts =
         texts.map(str::to_owned).into_iter().chain(rows).map(|text| [&[TEXT], text.as_bytes()].concat());
     let specs = examples().flat_map(|(_, (cluster, ..))| {

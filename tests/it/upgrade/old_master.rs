@@ -35,6 +35,7 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         // Without it, that master refuses the user data.
         "CloudInitChange.any_user_data",
         "DefaultsChange.copy_bandwidth",
+        "DefaultsChange.upkeep",
         "DisksReplace.auto",
         "ImportSource.remote",
         // It only changes what the hooks of a dry run see.
@@ -89,6 +90,7 @@ mod long {
             ("backup schedule modify --remote vault nightly", "remote"),
             ("backup schedule modify --drill-every 7d nightly", "drill_every_ms"),
             ("cluster modify --copy-bandwidth 1M", "defaults.copy_bandwidth"),
+            ("cluster modify --upkeep verify_every=1d", "defaults.upkeep"),
             (&format!("os add --max-size 1M data {}", image.display()), "--max-size"),
         ] {
             cluster.gnt(line).exits(1).says(&[&format!("0.2.0, which does not support {option}: upgrade")]);

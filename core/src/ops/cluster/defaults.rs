@@ -11,7 +11,7 @@ use crate::{
     ops::Refusal,
     params::{
         BeParams, DiskParams, HvParams, Memory, NicParams, OnFailure, Overrides, ParamChange, ParamError,
-        ParamValue, Params, RESET, resolve,
+        ParamValue, Params, RESET, UpkeepParams, resolve,
     },
     recovery,
     spec::GuestSpec,
@@ -38,6 +38,8 @@ pub struct DefaultsChange {
     /// In MiB/s; 0 removes the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub copy_bandwidth: Option<u32>,
+    #[serde(skip_serializing_if = "ParamChange::is_empty")]
+    pub upkeep: ParamChange<UpkeepParams>,
 }
 
 impl DefaultsChange {
@@ -83,6 +85,7 @@ impl DefaultsChange {
             ipolicy: before.ipolicy.changed(&self.ipolicy)?,
             ssh_keys: SshKey::unique(self.ssh_keys.as_ref().unwrap_or(&before.ssh_keys)),
             copy_bandwidth: self.copy_bandwidth.map_or(before.copy_bandwidth, NonZeroU32::new),
+            upkeep: before.upkeep.changed(&self.upkeep)?,
         })
     }
 
@@ -98,6 +101,11 @@ impl DefaultsChange {
             let warning = "cloud-init installs SSH keys at a guest's first boot, so installed guests keep the keys that they have";
             warnings.push(warning.to_owned());
         }
+        let upkeep = after.defaults.upkeep();
+        let deletes = upkeep.delete_jobs_after.0.is_some() || upkeep.delete_jobs_above.0.is_some();
+        if !self.upkeep.is_empty() && deletes && upkeep.archive_jobs_after.0.is_none() {
+            warnings.push("only archived jobs are deleted, and archive_jobs_after is never".to_owned());
+        }
         warnings
     }
 }
@@ -105,7 +113,8 @@ impl DefaultsChange {
 /// Refuses defaults and allowed directories that contradict each other, or with which a guest could no longer start.
 pub(in crate::ops) fn check(before: &Cluster, after: &Cluster) -> Result<(), Refusal> {
     check_recovery(before, after)?;
-    let Defaults { hv, be, nic, disk, os, ipolicy: _, ssh_keys: _, copy_bandwidth: _ } = &after.defaults;
+    let Defaults { hv, be, nic, disk, os, ipolicy: _, ssh_keys: _, copy_bandwidth: _, upkeep: _ } =
+        &after.defaults;
     let (old, roots) = (&before.defaults, &after.allowed.directories);
     let is_same = (hv, be, nic, disk, os) == (&old.hv, &old.be, &old.nic, &old.disk, &old.os);
     if is_same && roots.is_superset(&before.allowed.directories) {

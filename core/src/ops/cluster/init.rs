@@ -22,7 +22,7 @@ use crate::{
         common::{addresses, hooks},
         examples,
     },
-    params::ParamChange,
+    params::{ParamChange, UpkeepParams},
 };
 
 /// The operation that creates a cluster consisting of the local node.
@@ -59,7 +59,8 @@ fn initial_defaults(hypervisor: HypervisorKind) -> DefaultsChange {
     let be = ParamChange::parse("on_failure=restart").expect("it is a valid list");
     let enforce = hypervisor.needs_qemu().then(|| ("enforce-capacity".to_owned(), "yes".to_owned()));
     let ipolicy = PolicyChange::from_pairs(enforce.into_iter().collect()).expect("it is a valid option");
-    DefaultsChange { be, ipolicy, ..DefaultsChange::default() }
+    let upkeep = ParamChange::from_pairs(UpkeepParams::ADVISED).expect("they are valid settings");
+    DefaultsChange { be, ipolicy, upkeep, ..DefaultsChange::default() }
 }
 
 impl Operation for ClusterInit {

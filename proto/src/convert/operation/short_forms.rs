@@ -69,6 +69,7 @@ impl Field for DefaultsChange {
             ipolicy,
             ssh_keys,
             copy_bandwidth,
+            upkeep,
         } = wire.unwrap_or_default();
         Ok(DefaultsChange {
             hv: Field::read("defaults.hv_params", hv_params)?,
@@ -78,10 +79,11 @@ impl Field for DefaultsChange {
             ipolicy: Field::read("defaults.ipolicy", ipolicy)?,
             ssh_keys: read_keys("defaults.ssh_keys", ssh_keys)?,
             copy_bandwidth,
+            upkeep: Field::read("defaults.upkeep", upkeep)?,
         })
     }
     fn write(self) -> Self::Wire {
-        let DefaultsChange { hv, be, nic, disk, ipolicy, ssh_keys, copy_bandwidth } = self;
+        let DefaultsChange { hv, be, nic, disk, ipolicy, ssh_keys, copy_bandwidth, upkeep } = self;
         let wire = v1::DefaultsChange {
             hv_params: hv.write(),
             be_params: be.write(),
@@ -90,6 +92,7 @@ impl Field for DefaultsChange {
             ipolicy: ipolicy.write(),
             ssh_keys: write_list(ssh_keys),
             copy_bandwidth,
+            upkeep: upkeep.write(),
         };
         Some(wire).filter(|wire| *wire != v1::DefaultsChange::default())
     }
