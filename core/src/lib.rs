@@ -59,5 +59,6 @@ pub mod summary;
 pub mod tags;
 pub mod text;
 mod time_zone;
+pub mod upkeep;
 pub mod uuids;
 pub mod verify;

@@ -17,11 +17,15 @@ impl Submission {
         self.user == MASTER_USER
     }
 
+    /// Whether no client is behind it. A client certificate may have the name of the master's user.
+    pub fn is_by_master(&self) -> bool {
+        self.is_automatic()
+            && self.context.caller.as_ref().is_none_or(|caller| caller.kind == CallerKind::System)
+    }
+
     /// Whether the master has submitted it to mend a failure: a restart, a recovery, a resync or a new replica.
     pub fn is_repair(&self) -> bool {
-        // A client certificate may have the name of the master's user.
-        let is_system = self.context.caller.as_ref().is_none_or(|caller| caller.kind == CallerKind::System);
-        self.is_automatic() && is_system && self.priority == Priority::FIRST
+        self.is_by_master() && self.priority == Priority::FIRST
     }
 
     /// Whether it is a repair that copies nothing.

@@ -1,0 +1,15 @@
+//! The rules by which the master looks after its history and its backups without an operator.
+//!
+//! The settings are [`crate::params::UpkeepParams`].
+
+mod advice;
+mod calendar;
+mod checks;
+mod removed;
+
+pub use self::{
+    advice::advice,
+    calendar::{Calendar, Horizon},
+    checks::{Check, CheckLog, is_due},
+    removed::{RemovedOwners, removal, removed_generations},
+};
