@@ -62,7 +62,8 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
 
     pub(super) fn audit_jobs(&mut self, ended: &[u64]) {
         let jobs = ended.iter().filter_map(|id| self.engine.job(*id));
-        self.audit_entries.extend(jobs.map(|job| (Ring::Jobs, entry(job))));
+        let ring = |job: &Job| if job.submission.is_by_master() { Ring::Automatic } else { Ring::Jobs };
+        self.audit_entries.extend(jobs.map(|job| (ring(job), entry(job))));
     }
 
     pub(super) fn write_audit(&mut self, batch: &mut Batch) {

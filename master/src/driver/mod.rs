@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `submit`, `follow_up` | creation of jobs, for clients and for other jobs' commits |
 //! | `audit` | the audit trail's entries, which are committed with what they record |
-//! | `queue` | draining, pausing and archiving |
+//! | `queue` | draining, pausing, archiving and deleting |
 //! | `queue_rules` | the prediction of whether a job would be refused or held |
 //! | [`view`], [`hook_progress`] | the committed state and the hook progress that clients read |
 //! | `job_log`, `metrics` | job log lines, the files in `last/`, and counters |
@@ -53,7 +53,9 @@ use crate::{
     store::{
         Batch, Store, StoreError,
         audit::{Counts, Entry, Ring},
-        backlog_records, encode, keys, records_of,
+        backlog_records, encode,
+        expiry::Expired,
+        keys, records_of,
     },
 };
 
@@ -115,6 +117,8 @@ pub enum Command {
     JobFilters(Option<FilterChange>, FiltersReply),
     /// Jobs that are over leave the list.
     Archive(ArchiveWhich, ArchiveReply),
+    /// Deletes history, unless the cluster with this UUID was destroyed.
+    Expire(Uuid, Expired, WriteReply),
     /// The whole record of a job that is over, archived or not.
     StoredJob(u64, StoredJobReply),
     /// Records outside of the engine (tokens, pending hosts, signed certificates).
@@ -262,6 +266,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
                 let answer = self.archive(&which);
                 self.released.replies.push(Box::new(move || reply(answer)));
             }
+            Command::Expire(cluster, expired, reply) => self.expire(cluster, expired, reply),
             Command::StoredJob(id, reply) => {
                 let job = self.stored_job(id).map(|job| job.map(Box::new)).map_err(|why| why.to_string());
                 self.released.replies.push(Box::new(move || reply(job)));

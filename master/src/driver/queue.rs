@@ -1,10 +1,11 @@
-//! Operator controls of the job queue: drain, pause and archive.
+//! Controls of the job queue: drain, pause, archive and delete.
 
 use muster_core::engine::{Job, JobPhase, QUEUED_MAX, RUNNING_MAX, Stage};
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
-use super::{Clock, Driver, Ids};
-use crate::store::{Store, encode, keys};
+use super::{Clock, Driver, Ids, WriteReply};
+use crate::store::{Store, encode, expiry::Expired, keys};
 
 /// The operator's settings for the queue; one record of the store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,5 +136,18 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             self.writes.puts.push((keys::NEXT_JOB.to_owned(), encode(&self.next_job)));
         }
         answer
+    }
+
+    /// Deletes archived jobs and entries of the event log.
+    pub(super) fn expire(&mut self, cluster: Uuid, expired: Expired, reply: WriteReply) {
+        self.released.replies.push(reply);
+        if self.engine.cluster().is_none_or(|it| it.uuid != cluster) {
+            return;
+        }
+        let archived = expired.jobs.into_iter().filter(|id| !self.engine.knows(*id));
+        self.writes.purges.extend(archived.map(keys::job));
+        for (ring, position) in expired.rings {
+            self.audit.expire(&mut self.writes, ring, position);
+        }
     }
 }

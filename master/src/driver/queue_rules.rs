@@ -19,7 +19,7 @@ pub struct QueueRules {
     pub(super) filters: Arc<[JobFilter]>,
     /// The failed undos that no job has repaired yet. Plans take them into account.
     pub(crate) undone: Arc<[Call]>,
-    pub(super) next_job: u64,
+    pub(crate) next_job: u64,
     pub(super) now_ms: u64,
     pub(super) cluster: Option<Arc<Cluster>>,
 }

@@ -14,8 +14,10 @@ const TEXT_CHARS_MAX: usize = 500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ring {
-    /// The ends of jobs, which are both audited and events.
+    /// The ends of clients' jobs, which are both audited and events.
     Jobs,
+    /// The same for the master's own jobs, which are most of a large cluster's.
+    Automatic,
     /// Logins, consoles, cancellations, and other actions that are not jobs.
     Actions,
     Refusals,
@@ -27,9 +29,17 @@ pub enum Ring {
 }
 
 impl Ring {
-    const AUDITED: [Self; 4] = [Self::Jobs, Self::Actions, Self::Refusals, Self::FailedLogins];
-    pub const EVENTS: [Self; 5] =
-        [Self::Jobs, Self::Submissions, Self::Problems, Self::Guests, Self::Masters];
+    const AUDITED: [Self; 5] =
+        [Self::Jobs, Self::Automatic, Self::Actions, Self::Refusals, Self::FailedLogins];
+    pub const EVENTS: [Self; 6] =
+        [Self::Jobs, Self::Automatic, Self::Submissions, Self::Problems, Self::Guests, Self::Masters];
+    /// The rings whose entries expire with the jobs. What clients did is only ever overwritten.
+    pub const EXPIRING: [Self; 5] =
+        [Self::Automatic, Self::Submissions, Self::Problems, Self::Guests, Self::Masters];
+
+    fn all() -> impl Iterator<Item = Self> {
+        Self::EVENTS.into_iter().filter(|ring| !Self::AUDITED.contains(ring)).chain(Self::AUDITED)
+    }
 
     /// Returns its index and its capacity. Both are part of the store's format.
     fn layout(self) -> (usize, u64) {
@@ -42,6 +52,7 @@ impl Ring {
             Self::Problems => (5, 20_000),
             Self::Guests => (6, 100_000),
             Self::Masters => (7, 1_000),
+            Self::Automatic => (8, 100_000),
         }
     }
 
@@ -75,22 +86,86 @@ pub struct Entry {
     pub event: Option<Event>,
 }
 
-/// The number of entries that each ring has received.
+/// The number of entries that each ring has received, and how many of them have expired.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counts(Vec<u64>);
+#[serde(from = "StoredCounts", into = "StoredCounts")]
+pub struct Counts {
+    received: Vec<u64>,
+    expired: Vec<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum StoredCounts {
+    /// The only form before format 5.
+    Received(Vec<u64>),
+    WithExpired {
+        received: Vec<u64>,
+        expired: Vec<u64>,
+    },
+}
+
+impl From<StoredCounts> for Counts {
+    fn from(stored: StoredCounts) -> Self {
+        match stored {
+            StoredCounts::Received(received) => Counts { received, expired: Vec::new() },
+            StoredCounts::WithExpired { received, expired } => Counts { received, expired },
+        }
+    }
+}
+
+impl From<Counts> for StoredCounts {
+    fn from(Counts { received, expired }: Counts) -> Self {
+        if expired.is_empty() { Self::Received(received) } else { Self::WithExpired { received, expired } }
+    }
+}
 
 impl Counts {
     /// Returns how many records of the archive are entries.
     pub fn stored(&self) -> u64 {
-        let all = Ring::EVENTS.into_iter().filter(|ring| !Ring::AUDITED.contains(ring)).chain(Ring::AUDITED);
-        all.map(|ring| self.kept(ring)).map(|kept| kept.end - kept.start).sum()
+        Ring::all().map(|ring| self.kept(ring)).map(|kept| kept.end - kept.start).sum()
     }
 
-    /// Returns the positions of a ring that are not overwritten.
+    /// Returns the number of the next entry.
+    pub fn next_number(&self) -> u64 {
+        self.received.iter().sum::<u64>() + 1
+    }
+
+    /// Returns the positions of a ring that are neither overwritten nor expired.
     pub fn kept(&self, ring: Ring) -> Range<u64> {
         let (index, capacity) = ring.layout();
-        let count = self.0.get(index).copied().unwrap_or(0);
-        count.saturating_sub(capacity)..count
+        let [count, expired] =
+            [&self.received, &self.expired].map(|all| all.get(index).copied().unwrap_or(0));
+        count.saturating_sub(capacity).max(expired)..count
+    }
+
+    /// Deletes the entries of a ring before a position.
+    pub fn expire(&mut self, batch: &mut Batch, ring: Ring, position: u64) {
+        let kept = self.kept(ring);
+        if position <= kept.start || position >= kept.end {
+            return;
+        }
+        batch.purges.extend((kept.start..position).map(|old| ring.key(old)));
+        self.set_expired(ring, position);
+        batch.put(keys::AUDIT.to_owned(), encode(self));
+    }
+
+    fn set_expired(&mut self, ring: Ring, position: u64) {
+        let index = ring.layout().0;
+        self.expired.resize(self.expired.len().max(index + 1), 0);
+        self.expired[index] = position;
+    }
+
+    /// Forgets all but the newest entry of each ring, which tells a follower that it has missed nothing. Returns their keys.
+    pub(super) fn keep_newest(&mut self) -> Vec<String> {
+        let mut keys = Vec::new();
+        for ring in Ring::all() {
+            if let Some(newest) = self.kept(ring).next_back() {
+                self.set_expired(ring, newest);
+                keys.push(ring.key(newest));
+            }
+        }
+        keys
     }
 
     pub(super) fn read(store: &Reader) -> Result<Self, StoreError> {
@@ -104,8 +179,9 @@ impl Counts {
         }
         for (ring, mut entry) in entries {
             let index = ring.layout().0;
-            self.0.resize(self.0.len().max(index + 1), 0);
-            let count = &mut self.0[index];
+            let number = self.next_number();
+            self.received.resize(self.received.len().max(index + 1), 0);
+            let count = &mut self.received[index];
             let key = ring.key(*count);
             *count += 1;
             for text in [&mut entry.target, &mut entry.detail] {
@@ -114,7 +190,7 @@ impl Counts {
             }
             // They can be hundreds. A job's own record has them.
             entry.caller.iter_mut().for_each(|caller| caller.groups.clear());
-            batch.put(key.clone(), encode(&Entry { number: self.0.iter().sum(), time_ms, ..entry }));
+            batch.put(key.clone(), encode(&Entry { number, time_ms, ..entry }));
             batch.archive(key);
         }
         batch.put(keys::AUDIT.to_owned(), encode(self));

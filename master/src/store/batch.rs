@@ -48,6 +48,11 @@ pub struct Batch {
     /// Records to move to the archive, after the others are written: they are loaded no more, only read by their keys,
     /// and never written again. One that isn't there is no error.
     pub archives: Vec<String>,
+    /// Archived records to delete, before all other changes. One that isn't there is no error.
+    ///
+    /// In the Raft log they follow the rest, so that an entry without any has the layout of every release.
+    #[serde(skip)]
+    pub purges: Vec<String>,
 }
 
 impl Batch {
@@ -84,11 +89,12 @@ impl Batch {
         self.deletes.extend(deletes);
         self.puts.extend(other.puts);
         self.archives.extend(other.archives);
+        self.purges.extend(other.purges);
     }
 
     /// Whether nothing would change.
     pub fn is_empty(&self) -> bool {
-        self.deletes.is_empty() && self.puts.is_empty() && self.archives.is_empty()
+        self.deletes.is_empty() && self.puts.is_empty() && self.archives.is_empty() && self.purges.is_empty()
     }
 }
 

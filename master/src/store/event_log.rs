@@ -2,6 +2,8 @@
 
 use std::{fmt, ops::Range, path::Path, str::FromStr};
 
+use muster_core::upkeep::Horizon;
+
 use super::{
     Reader, StoreError,
     audit::{Counts, Entry, Ring, Trail},
@@ -75,6 +77,17 @@ impl EventLog {
             probe = start.midpoint(end);
         }
         Ok(start)
+    }
+
+    /// Returns the position of a ring's newest expired entry, if there are older ones, but at most `step` ahead.
+    ///
+    /// That entry stays. Without it, a follower could not tell that it has missed nothing.
+    pub fn last_expired(&self, ring: Ring, horizon: Horizon, step: u64) -> Result<Option<u64>, StoreError> {
+        let is_old = |entry: &Entry| {
+            entry.number < horizon.next_entry && horizon.before_ms.is_none_or(|ms| entry.time_ms < ms)
+        };
+        let (start, young) = (self.kept(ring).start, self.seek(ring, is_old)?);
+        Ok((young > start + 1).then(|| (young - 1).min(start + step)))
     }
 
     /// Returns the last event from before a cursor's time, if the cursor is from another history.

@@ -41,6 +41,16 @@ pub const NEXT_JOB: &str = "next_job";
 pub const ALIVE: &str = "alive";
 /// Which set of the cluster's own hooks the nodes are to have.
 pub const HOOK_SET: &str = "hook_set";
+/// The cluster's running time, by which history expires.
+pub const CALENDAR: &str = "calendar";
+/// The last attempt of each scheduled check.
+pub const CHECKS: &str = "checks";
+/// The result of the last scheduled verification.
+pub const VERIFICATION: &str = "verification";
+/// Since when each removed instance has been known to have backups.
+pub const REMOVED_OWNERS: &str = "removed_owners";
+/// When each API token was last used, by the hash of its secret.
+pub const TOKEN_USE: &str = "token_use";
 /// The cluster's keys: the one record that backups leave out.
 pub const CLUSTER_KEYS: &str = "cluster_keys";
 /// The store's own: format, commit counter, sum over all records. Never among the records that are loaded.

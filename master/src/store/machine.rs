@@ -16,7 +16,7 @@ use super::{
     reader::Reader,
     sqlite::SqliteStore,
     tables::{self, sqlite_error},
-    upgrade::{FORMAT, FORMAT_FIRST_RAFT, Format},
+    upgrade::{FORMAT, FORMAT_FIRST_PURGES, FORMAT_FIRST_RAFT, Format},
 };
 
 /// A store's file, made when the first entry comes.
@@ -70,7 +70,11 @@ const ENTRY_MAGIC: [u8; 4] = [0xff; 4];
 /// Encodes a batch for the log: its format, then the batch, compressed. Each entry is written twice on each member, and sent to the
 /// others.
 pub fn entry_of(batch: &Batch) -> Vec<u8> {
-    let batch = postcard::to_stdvec(batch).expect("plain data can be encoded");
+    let batch = match &batch.purges[..] {
+        [] => postcard::to_stdvec(batch),
+        purges => postcard::to_stdvec(&(batch, purges)),
+    };
+    let batch = batch.expect("plain data can be encoded");
     [&ENTRY_MAGIC[..], &FORMAT.version.to_le_bytes(), &lz4_flex::compress_prepend_size(&batch)].concat()
 }
 
@@ -89,12 +93,19 @@ fn batch_of(entry: &[u8], format: &Format) -> io::Result<Batch> {
         )));
     }
     let bytes = lz4_flex::decompress(compressed, size).map_err(io::Error::other)?;
-    match postcard::take_from_bytes(&bytes).map_err(io::Error::other)? {
-        (batch, []) => format.upgrade_batch(found, batch).map_err(io::Error::other),
-        (_, rest) => {
-            Err(io::Error::other(format!("{} unknown bytes follow an entry of the Raft log", rest.len())))
-        }
+    let (mut batch, rest): (Batch, _) = postcard::take_from_bytes(&bytes).map_err(io::Error::other)?;
+    if !rest.is_empty() {
+        batch.purges = match postcard::take_from_bytes::<Vec<String>>(rest) {
+            Ok((purges, [])) if found >= FORMAT_FIRST_PURGES && !purges.is_empty() => purges,
+            Ok(_) | Err(_) => {
+                let count = rest.len();
+                return Err(io::Error::other(format!(
+                    "{count} unknown bytes follow an entry of the Raft log"
+                )));
+            }
+        };
     }
+    format.upgrade_batch(found, batch).map_err(io::Error::other)
 }
 
 impl Machine for StoreMachine {

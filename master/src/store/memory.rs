@@ -29,6 +29,9 @@ impl Store for MemoryStore {
     }
 
     fn commit(&mut self, batch: &Batch) -> Result<(), StoreError> {
+        for key in &batch.purges {
+            self.archive.remove(key);
+        }
         for key in &batch.deletes {
             self.records.remove(key);
         }

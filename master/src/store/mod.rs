@@ -8,6 +8,7 @@
 //! - [`records_of`], [`cluster_from`]: the configuration as records; a commit writes what its edits touched.
 //! - [`snapshot`], [`restore`]: taking a backup of a running master's store, and restoring one.
 //! - [`audit`]: the audit trail.
+//! - [`expiry`]: the history that the retention lets go.
 //! - `upgrade`: the formats of all releases, and how their records are migrated.
 //! - [`RecordWriter`]: how the rest of the master writes records; the driver's thread owns the store.
 //!
@@ -19,6 +20,7 @@ mod batch;
 mod cluster;
 pub mod event;
 pub mod event_log;
+pub mod expiry;
 mod files;
 mod format;
 mod history;
@@ -30,6 +32,7 @@ mod reader;
 mod replicated;
 mod restore;
 mod snapshot;
+mod space;
 mod sqlite;
 mod tables;
 mod upgrade;
@@ -40,6 +43,8 @@ mod writer;
 mod archive_tests;
 #[cfg(test)]
 mod crash_tests;
+#[cfg(test)]
+mod expiry_tests;
 #[cfg(test)]
 mod first_raft_tests;
 #[cfg(test)]
@@ -68,7 +73,7 @@ pub use self::{
     reader::Reader,
     replicated::ReplicatedStore,
     restore::{RestoreError, Restored, restore},
-    snapshot::{Contents, snapshot, snapshot_path},
+    snapshot::{Contents, snapshot, snapshot_path, snapshot_without_history},
     sqlite::{SqliteStore, stored_format},
     upgrade::{FORMAT_BEFORE_RAFT, FORMAT_VERSION, upgrade_before_raft},
     value::{VALUE_VERSION, ValueError, decode, encode},

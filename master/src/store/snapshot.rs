@@ -1,19 +1,26 @@
 //! Snapshots of a store's file: taken while the store is being written, and checked in full.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
+use muster_core::engine::Job;
 use muster_host::failed;
 use rusqlite::{Connection, OpenFlags};
 
 use super::{
+    audit::Counts,
     batch::{Batch, Records, StoreError},
     cluster::with_prefix,
     files::{SUFFIX_SNAPSHOT, beside, make_private, publish, remove_database},
+    format::Meta,
     keys,
     reader::Reader,
-    sqlite::{check_magic, quick_check},
+    sqlite::{check_magic, quick_check, write_new},
     tables::{self, read_error, sqlite_error},
     upgrade::FORMAT_VERSION,
+    value::{ValueError, decode, encode},
 };
 
 /// The contents of a checked store file.
@@ -43,10 +50,59 @@ pub fn snapshot(store: &Path, to: &Path) -> Result<Contents, StoreError> {
         Connection::open_with_flags(store, flags).map_err(|source| sqlite_error("copy", store, source))?;
     let without_keys = Batch { deletes: vec![keys::CLUSTER_KEYS.to_owned()], ..Batch::default() };
     let copied = copy(&connection, store, to).and_then(|()| amend(to, &without_keys));
-    let examined = copied.and_then(|()| examine(to));
+    examined(to, copied)
+}
+
+/// Like [`snapshot`], but without history, so that its cost does not follow the cluster's age. Of the finished jobs, it has
+/// only those that unfinished ones wait for.
+///
+/// # Errors
+/// When the store can't be read, or the copy is not whole.
+pub fn snapshot_without_history(store: &Path, to: &Path) -> Result<Contents, StoreError> {
+    let reader = Reader::open(store)?;
+    let error = |source| read_error(store, source);
+    reader.connection().execute_batch("BEGIN").map_err(error)?;
+    let mut records = reader.load()?;
+    records.remove(keys::CLUSTER_KEYS);
+    let mut archived = drop_finished_jobs(&mut records)?;
+    let mut counts = Counts::read(&reader)?;
+    archived.extend(counts.keep_newest());
+    records.insert(keys::AUDIT.to_owned(), encode(&counts));
+    let mut batch = Batch { puts: records.into_iter().collect(), ..Batch::default() };
+    for key in archived {
+        if let Some(value) = reader.archived(&key)? {
+            batch.put(key.clone(), value);
+            batch.archive(key);
+        }
+    }
+    let mut meta = Meta::new(FORMAT_VERSION);
+    meta.commits = reader.commits()?;
+    let position = tables::position(reader.connection()).map_err(error)?;
+    examined(to, write_new(to, meta, &batch, position.as_deref()))
+}
+
+/// Removes the summaries of the finished jobs that no other job needs, and returns the keys of the others' full records.
+fn drop_finished_jobs(records: &mut Records) -> Result<Vec<String>, ValueError> {
+    let mut needed = BTreeSet::new();
+    for (key, text) in with_prefix(records, keys::JOB) {
+        let job: Job = decode(key, text)?;
+        needed.extend(job.children.iter().copied().chain(job.submission.depends.iter().map(|it| it.job)));
+    }
+    let finished =
+        Vec::from_iter(with_prefix(records, keys::FINISHED).filter_map(|(key, _)| keys::finished_id(key)));
+    let stored: u64 = records.get(keys::NEXT_JOB).map_or(Ok(1), |text| decode(keys::NEXT_JOB, text))?;
+    let next_job = finished.last().map_or(stored, |id| stored.max(id + 1));
+    records.insert(keys::NEXT_JOB.to_owned(), encode(&next_job));
+    records.retain(|key, _| keys::finished_id(key).is_none_or(|id| needed.contains(&id)));
+    Ok(finished.into_iter().filter(|id| needed.contains(id)).map(keys::job).collect())
+}
+
+/// Examines a copy that was just written, and removes it if it is not whole.
+fn examined(copy: &Path, written: Result<(), StoreError>) -> Result<Contents, StoreError> {
+    let examined = written.and_then(|()| examine(copy));
     if examined.is_err() {
         // The first error is the one to tell.
-        remove_database(&beside(to, ".new")).and_then(|()| remove_database(to)).ok();
+        remove_database(&beside(copy, ".new")).and_then(|()| remove_database(copy)).ok();
     }
     examined
 }
@@ -99,8 +155,7 @@ pub(super) fn examine(path: &Path) -> Result<Contents, StoreError> {
     let records = tables::load(&connection, path, &meta)?;
     tables::check_archive(&connection, path, &meta)?;
     let listed = u64::try_from(with_prefix(&records, keys::FINISHED).count()).unwrap_or(u64::MAX);
-    let audit = records.get(keys::AUDIT).map(|text| super::decode(keys::AUDIT, text)).transpose()?;
-    let archived =
-        meta.archived.saturating_sub(listed + audit.as_ref().map_or(0, super::audit::Counts::stored));
+    let audit = records.get(keys::AUDIT).map(|text| decode(keys::AUDIT, text)).transpose()?;
+    let archived = meta.archived.saturating_sub(listed + audit.as_ref().map_or(0, Counts::stored));
     Ok(Contents { format: meta.format, commits: meta.commits, records, archived })
 }

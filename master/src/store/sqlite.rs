@@ -17,8 +17,8 @@ use super::{
     files::{beside, make_private, publish, remove_companions, remove_database},
     format::Meta,
     reader::Reader,
-    snapshot,
-    tables::{self, apply, put, put_meta, read_error, read_meta, sqlite_error},
+    snapshot, space,
+    tables::{self, apply, put_meta, read_error, read_meta, sqlite_error},
     upgrade::{FORMAT, Format, upgrade_file},
 };
 
@@ -38,26 +38,8 @@ pub struct SqliteStore {
 impl SqliteStore {
     /// Makes a file with these records: after a crash it is there as a whole, or not at all.
     pub fn create(path: &Path, records: &Records) -> Result<Self, StoreError> {
-        let new = beside(path, ".new");
-        remove_database(&new)?;
-        make_private(&new)?;
-        let error = |source| sqlite_error("create", &new, source);
-        let mut connection = Connection::open_with_flags(&new, open_flags()).map_err(error)?;
-        connection.execute_batch("PRAGMA synchronous = FULL").map_err(error)?;
-        let transaction = connection.transaction().map_err(error)?;
-        for table in [tables::RECORDS, tables::ARCHIVE, tables::POSITION] {
-            transaction.execute_batch(table).map_err(error)?;
-        }
-        let mut meta = Meta::new(FORMAT.version);
-        for (key, value) in records {
-            put(&transaction, &mut meta, key, value).map_err(error)?;
-        }
-        put_meta(&transaction, &meta).map_err(error)?;
-        transaction.commit().map_err(error)?;
-        connection.close().map_err(|(_, source)| error(source))?;
-        // The log of an earlier file of this name must not be taken for this one's.
-        remove_companions(path)?;
-        publish(&new, path)?;
+        let puts = records.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
+        write_new(path, Meta::new(FORMAT.version), &Batch { puts, ..Batch::default() }, None)?;
         Self::open(path)
     }
 
@@ -70,6 +52,9 @@ impl SqliteStore {
     pub(super) fn open_as(path: &Path, format: &Format) -> Result<Self, StoreError> {
         let mut store = Self::open_unchanged(path, format)?;
         store.migrate(format, |_| Ok::<_, StoreError>(Batch::default()))?;
+        if let Err(error) = space::convert(&store.connection) {
+            tracing::warn!(%error, "could not shrink the store; its free space is reused");
+        }
         Ok(store)
     }
 
@@ -128,6 +113,7 @@ impl SqliteStore {
         let transaction =
             self.connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(error)?;
         let mut meta = self.meta.clone();
+        let frees_space = batches.iter().any(space::is_freed_by);
         for batch in &without_replaced(batches) {
             meta.commits += 1;
             apply(&transaction, &mut meta, batch).map_err(error)?;
@@ -138,6 +124,9 @@ impl SqliteStore {
         }
         transaction.commit().map_err(error)?;
         self.meta = meta;
+        if frees_space && let Err(error) = space::release(&self.connection) {
+            tracing::warn!(%error, "could not shrink the store; its free space is reused");
+        }
         Ok(())
     }
 
@@ -190,6 +179,36 @@ impl Store for SqliteStore {
     }
 }
 
+/// Writes a file that holds one batch. After a crash it is there as a whole, or not at all.
+pub(super) fn write_new(
+    path: &Path,
+    mut meta: Meta,
+    batch: &Batch,
+    position: Option<&[u8]>,
+) -> Result<(), StoreError> {
+    let new = beside(path, ".new");
+    remove_database(&new)?;
+    make_private(&new)?;
+    let error = |source| sqlite_error("create", &new, source);
+    let mut connection = Connection::open_with_flags(&new, open_flags()).map_err(error)?;
+    connection.execute_batch(space::SHRINKABLE).map_err(error)?;
+    connection.execute_batch("PRAGMA synchronous = FULL").map_err(error)?;
+    let transaction = connection.transaction().map_err(error)?;
+    for table in [tables::RECORDS, tables::ARCHIVE, tables::POSITION] {
+        transaction.execute_batch(table).map_err(error)?;
+    }
+    apply(&transaction, &mut meta, batch).map_err(error)?;
+    put_meta(&transaction, &meta).map_err(error)?;
+    if let Some(position) = position {
+        tables::put_position(&transaction, position).map_err(error)?;
+    }
+    transaction.commit().map_err(error)?;
+    connection.close().map_err(|(_, source)| error(source))?;
+    // The log of an earlier file of this name must not be taken for this one's.
+    remove_companions(path)?;
+    publish(&new, path)
+}
+
 /// Reads a file's format without changing the file, and refuses a newer one.
 pub fn stored_format(path: &Path) -> Result<u32, StoreError> {
     check_magic(path)?;
@@ -234,6 +253,8 @@ fn configure(connection: &Connection, path: &Path) -> Result<(), StoreError> {
     connection
         .execute_batch("PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 4000")
         .map_err(error)?;
+    // A large transaction or a slow reader must not leave a large log behind.
+    connection.pragma_update(None, "journal_size_limit", 32 << 20).map_err(error)?;
     if journal == "wal" {
         return Ok(());
     }

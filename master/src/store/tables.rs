@@ -27,6 +27,9 @@ pub(super) const POSITION: &str =
 
 /// Writes what a batch changes; the store's record of itself is for the caller to write.
 pub(super) fn apply(transaction: &Transaction<'_>, meta: &mut Meta, batch: &Batch) -> rusqlite::Result<()> {
+    for key in &batch.purges {
+        purge(transaction, meta, key)?;
+    }
     for key in &batch.deletes {
         delete(transaction, meta, key)?;
     }
@@ -76,6 +79,16 @@ fn archive(transaction: &Transaction<'_>, meta: &mut Meta, key: &str) -> rusqlit
     meta.add_archived(&moved);
     meta.remove(&moved);
     delete_row(transaction, key)
+}
+
+/// Deletes an archived record, even a damaged one: an error here would stop every master candidate at the same entry.
+fn purge(transaction: &Transaction<'_>, meta: &mut Meta, key: &str) -> rusqlite::Result<()> {
+    let mut delete = transaction.prepare_cached("DELETE FROM archive WHERE key = ?1 RETURNING checksum")?;
+    let old = delete.query_row([key], |row| Ok(row.get::<_, Checksum>(0).unwrap_or_default())).optional()?;
+    if let Some(old) = old {
+        meta.remove_archived(&old);
+    }
+    Ok(())
 }
 
 /// Replaces the value of an archived record that has this key and checksum.

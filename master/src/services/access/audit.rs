@@ -109,9 +109,13 @@ async fn write(handle: ClusterHandle, ring: Ring, mut entry: Entry) {
     let skipped = match ring {
         Ring::Refusals => lock(&REFUSALS).take(Instant::now()),
         Ring::FailedLogins => lock(&FAILED_LOGINS).take(Instant::now()),
-        Ring::Jobs | Ring::Actions | Ring::Submissions | Ring::Problems | Ring::Guests | Ring::Masters => {
-            Some(0)
-        }
+        Ring::Jobs
+        | Ring::Automatic
+        | Ring::Actions
+        | Ring::Submissions
+        | Ring::Problems
+        | Ring::Guests
+        | Ring::Masters => Some(0),
     };
     match skipped {
         None => return,
@@ -124,7 +128,13 @@ async fn write(handle: ClusterHandle, ring: Ring, mut entry: Entry) {
         .map_or_else(|| entry.address.clone(), |it| format!("{} at {}", it.subject(), it.address));
     let (action, object, result) = (&entry.action, &entry.target, &entry.result);
     match ring {
-        Ring::Jobs | Ring::Actions | Ring::Submissions | Ring::Problems | Ring::Guests | Ring::Masters => {
+        Ring::Jobs
+        | Ring::Automatic
+        | Ring::Actions
+        | Ring::Submissions
+        | Ring::Problems
+        | Ring::Guests
+        | Ring::Masters => {
             tracing::info!(caller, action, object, result, "audited a request")
         }
         Ring::Refusals | Ring::FailedLogins => muster_host::log_refusal(|| {

@@ -54,7 +54,7 @@ fn rings(kinds: &[String]) -> Result<Vec<Ring>, Status> {
         named.extend_from_slice(match kind.as_str() {
             "problem" => &[Ring::Problems],
             "guest" => &[Ring::Guests],
-            "job" => &[Ring::Submissions, Ring::Jobs],
+            "job" => &[Ring::Submissions, Ring::Jobs, Ring::Automatic],
             "master" => &[Ring::Masters],
             _ => {
                 let text = format!("there is no kind {kind:.80}: expected problem, guest, job or master");

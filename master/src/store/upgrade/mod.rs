@@ -6,7 +6,7 @@
 //! | 1 | 8560023 | Raft; the number was reset |
 //! | 3 | 0.2.0 | instances have lists of disks and NICs, and parameters; log entries and messages carry the format |
 //! | 4 | 0.3.0 | new calls, edits and optional fields, which an older master would drop or fail to read |
-//! | 5 | 0.4.0 | the records of format 4 open unchanged |
+//! | 5 | 0.4.0 | the records of format 4 open unchanged; log entries can delete from the archive |
 //!
 //! To change what is stored, raise [`FORMAT_VERSION`] and append a [`Step`] for the format before. The same steps convert live and
 //! archived records, backups, and the log entries and snapshots of an older leader. A step therefore sees one record at a time, and
@@ -36,6 +36,8 @@ pub const FORMAT_VERSION: u32 = 5;
 pub const FORMAT_BEFORE_RAFT: u32 = 2;
 /// The format of release 8560023, whose log entries do not name it.
 pub(super) const FORMAT_FIRST_RAFT: u32 = 1;
+/// The first format whose log entries can delete archived records.
+pub(super) const FORMAT_FIRST_PURGES: u32 = 5;
 
 /// A function that converts a record's value, given its key and value.
 pub(super) type Convert = fn(&str, &str) -> Result<String, ValueError>;
