@@ -60,7 +60,7 @@ impl BackupService for Backups {
         let turn = TURN.try_lock().map_err(|_| {
             Status::resource_exhausted("another backup is in progress; try again when it has finished")
         })?;
-        let (file, contents) = store_copy::take(&self.handle, self.store.clone()).await?;
+        let (file, contents) = store_copy::take(&self.handle, self.store.clone(), store::snapshot).await?;
         let cluster = store::cluster_from(&contents.records).map_err(internal)?;
         let cluster = cluster.ok_or_else(|| Status::failed_precondition("this host has no cluster"))?;
         let end = end_of(&self.store, &cluster, &contents);

@@ -1,4 +1,4 @@
-//! Packs a configuration backup and the hook set into a tar archive, and sends it to a remote's node.
+//! Packs a configuration backup without history and the hook set into a tar archive, and sends it to a remote's node.
 
 use std::{
     fs::File,
@@ -15,7 +15,10 @@ use muster_proto::v1;
 use tar::{Builder, EntryType, Header};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
-use crate::leader::{hosts::hookset::HookSets, offsite::store_copy, state::LeaderState};
+use crate::{
+    leader::{hosts::hookset::HookSets, offsite::store_copy, state::LeaderState},
+    store::snapshot_without_history,
+};
 
 const PART_BYTES: usize = 1 << 20;
 
@@ -78,8 +81,9 @@ pub(crate) async fn send_configuration(
     remote: &RemoteName,
 ) -> Result<Output, String> {
     let client = term.handle.nodes.node(node).map_err(|error| error.to_string())?;
-    let (store, _) =
-        store_copy::take(&term.handle, term.store.clone()).await.map_err(|it| it.message().to_owned())?;
+    let (store, _) = store_copy::take(&term.handle, term.store.clone(), snapshot_without_history)
+        .await
+        .map_err(|it| it.message().to_owned())?;
     let ((sender, mut parts), sets) = (mpsc::channel(1), term.hook_sets.clone());
     let packing = spawn_blocking(move || pack(&store, &sets, Parts(sender)));
     let mut next = v1::StageConfigurationRequest { remote: remote.to_string(), ..Default::default() };
