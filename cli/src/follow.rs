@@ -90,7 +90,8 @@ pub(crate) async fn poll_progress(
     loop {
         tokio::time::sleep(POLL_PERIOD).await;
         // The follower reports a lost master.
-        let listed = answer(master.jobs().list_jobs(ListJobsRequest { active: true })).await;
+        let listed =
+            answer(master.jobs().list_jobs(ListJobsRequest { active: true, ..Default::default() })).await;
         let jobs = listed.map(|listed| listed.jobs).unwrap_or_default().into_iter();
         bars.set_listed(jobs.filter(|job| job.id == followed || others.contains(&job.id)), followed);
         bars.draw();

@@ -13,6 +13,7 @@ pub mod fields;
 mod follow;
 pub mod job_filters;
 mod line;
+pub mod lists;
 mod old_master;
 pub mod request;
 pub mod suggestions;

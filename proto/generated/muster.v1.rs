@@ -22946,17 +22946,31 @@ pub struct GetJobRequest {
     #[prost(uint64, tag = "1")]
     pub id: u64,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+/// A job must match every field that is set. A master before 0.4.0 knows only `active`, and returns all in one response.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListJobsRequest {
     /// Only those that are not finished.
     #[prost(bool, tag = "1")]
     pub active: bool,
+    #[prost(uint64, repeated, tag = "2")]
+    pub ids: ::prost::alloc::vec::Vec<u64>,
+    #[prost(enumeration = "JobStatus", repeated, tag = "3")]
+    pub statuses: ::prost::alloc::vec::Vec<i32>,
+    /// Only the newest so many of the finished jobs; 0 for all. The unfinished ones are all on the first page.
+    #[prost(uint32, tag = "4")]
+    pub limit: u32,
+    /// The next_page of the previous response.
+    #[prost(uint64, optional, tag = "5")]
+    pub page: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListJobsResponse {
     /// Without reports and log.
     #[prost(message, repeated, tag = "1")]
     pub jobs: ::prost::alloc::vec::Vec<Job>,
+    /// Set if the limit has left out older jobs. A job that ends between two pages can be on both.
+    #[prost(uint64, optional, tag = "2")]
+    pub next_page: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FollowJobRequest {
@@ -26126,6 +26140,9 @@ pub struct FindJobsRequest {
     /// It has not ended, or not with success.
     #[prost(bool, tag = "3")]
     pub unsuccessful: bool,
+    /// Only the newest so many of the finished jobs; 0 for all.
+    #[prost(uint32, tag = "4")]
+    pub limit: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FindExportsRequest {

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::RangeBounds,
     sync::{Arc, RwLock, RwLockReadGuard},
     time::{Duration, Instant},
 };
@@ -156,6 +157,24 @@ impl View {
     /// The finished jobs that are not archived, by number.
     pub fn finished_jobs(&self) -> Vec<Arc<JobBrief>> {
         self.read_jobs().finished.values().cloned().collect()
+    }
+
+    /// Returns the newest finished jobs in a range that are wanted and not archived, the newest first.
+    pub fn find_finished(
+        &self,
+        ids: impl RangeBounds<u64>,
+        limit: usize,
+        is_wanted: impl Fn(&JobBrief) -> bool,
+    ) -> Vec<Arc<JobBrief>> {
+        let jobs = self.read_jobs();
+        jobs.finished
+            .range(ids)
+            .rev()
+            .map(|(_, job)| job)
+            .filter(|job| is_wanted(job))
+            .take(limit)
+            .cloned()
+            .collect()
     }
 
     /// The uuid of a job that is not archived.

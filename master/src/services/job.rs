@@ -6,7 +6,7 @@ use futures::{Stream, StreamExt};
 use muster_core::{
     access::Need,
     certificates::ClientRole,
-    engine::{Job, JobBrief, WaitReason},
+    engine::{Job, WaitReason},
 };
 use muster_proto::{
     convert::job as convert,
@@ -19,6 +19,7 @@ use tonic::{Request, Response, Status};
 use super::{
     access::{ClientRequest, denied},
     job_access::{check_control, check_visible, concealed, concealed_event, listed, unknown},
+    job_list::{list, reason},
 };
 use crate::{
     driver::{ArchiveWhich, Command, QueueChange, QueueFacts, Waiting, view::JobView},
@@ -31,39 +32,6 @@ const FOLLOW_EVENTS_MAX: usize = 64;
 const CYCLE_PERIOD: Duration = Duration::from_secs(5);
 /// Jobs that one request may archive by their numbers.
 const ARCHIVE_IDS_MAX: usize = 10_000;
-
-/// The jobs that a listing looks at.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Scope {
-    Active,
-    /// All that are not archived.
-    All,
-}
-
-/// Lists the jobs that pass a filter, by ID.
-pub(super) async fn list(
-    handle: &ClusterHandle,
-    call: &ClientRequest,
-    scope: Scope,
-    is_wanted: impl Fn(&JobBrief) -> bool,
-) -> Result<v1::ListJobsResponse, Status> {
-    let is_wanted = |job: &JobBrief| call.sees_job(job) && is_wanted(job);
-    let waiting = handle.ask(Command::Waiting).await?;
-    // In this order: a job that is finished meanwhile is in one of them at least.
-    let mut present = handle.view.jobs();
-    let finished = if scope == Scope::All { handle.view.finished_jobs() } else { Vec::new() };
-    present.retain(|view| (scope == Scope::All || !view.job.over()) && is_wanted(&view.job.brief()));
-    let cluster = handle.view.cluster();
-    let present = present.into_iter().map(|view| v1::Job {
-        progress: view.progress.as_ref().map(Into::into),
-        ..convert::job_brief(&view.job, reason(&view.job, &waiting), cluster.as_deref())
-    });
-    let finished = finished.iter().filter(|job| is_wanted(job)).map(|job| convert::job_finished(job));
-    let mut jobs: Vec<v1::Job> = finished.chain(present).map(|job| concealed(call, job)).collect();
-    jobs.sort_by_key(|job| job.id);
-    jobs.dedup_by_key(|job| job.id);
-    Ok(v1::ListJobsResponse { jobs })
-}
 
 pub(crate) struct Jobs(pub(crate) ClusterHandle);
 
@@ -89,8 +57,8 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::ListJobsRequest>,
     ) -> Result<Response<v1::ListJobsResponse>, Status> {
-        let scope = if request.get_ref().active { Scope::Active } else { Scope::All };
-        list(&self.0, &*ClientRequest::of(&request)?, scope, |_| true).await.map(Response::new)
+        let call = ClientRequest::of(&request)?;
+        list(&self.0, &call, request.into_inner(), |_| true).await.map(Response::new)
     }
 
     type FollowJobStream = Pin<Box<dyn Stream<Item = Result<v1::JobEvent, Status>> + Send>>;
@@ -226,11 +194,6 @@ fn queue_info(facts: QueueFacts) -> v1::QueueInfo {
         waiting_max: count(facts.waiting_max),
         running_max: count(facts.running_max),
     }
-}
-
-/// What a waiting job waits for.
-fn reason<'a>(job: &Job, waiting: &'a Waiting) -> Option<&'a WaitReason> {
-    waiting.get(&job.id()).and_then(Option::as_ref)
 }
 
 fn event(event: Event) -> v1::JobEvent {

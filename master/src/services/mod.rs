@@ -7,7 +7,7 @@
 //! | `access` | authentication, authorization and auditing of every call |
 //! | `directory`, `login`, `audit` | projects, users and grants, sessions, and the search of the audit trail |
 //! | `job_access`, `reduced` | what a confined caller gets of jobs and queries |
-//! | `job`, `job_filters` | watching, canceling and archiving jobs, and the queue |
+//! | `job`, `job_list`, `job_filters` | listing, watching, canceling and archiving jobs, and the queue |
 //! | `query`, `summary`, `groups`, `oses`, `schedules`, `watch` | lists, details and change notifications |
 //! | `watcher` | the state and the pause of automatic restarts |
 //! | `placement` | balancing plans, capacity, and the cluster in Ganeti's text format |
@@ -36,6 +36,7 @@ mod images;
 mod job;
 mod job_access;
 mod job_filters;
+mod job_list;
 mod login;
 mod notifications;
 mod offsite;

@@ -1,9 +1,6 @@
 //! The service of reduced listings, for clients that show a whole large cluster at once.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use muster_core::{
     engine::Ending,
@@ -19,7 +16,7 @@ use tonic::{Request, Response, Status};
 
 use super::{
     access::ClientRequest,
-    job,
+    job_list,
     query::{disk_space::main_pool, node_without_reports},
 };
 use crate::leader::{
@@ -116,11 +113,10 @@ impl SummaryService for Summaries {
         request: Request<v1::FindJobsRequest>,
     ) -> Result<Response<v1::ListJobsResponse>, Status> {
         let call = ClientRequest::of(&request)?;
-        let v1::FindJobsRequest { target, ids, unsuccessful } = request.into_inner();
-        let ids = BTreeSet::from_iter(ids);
-        let found = job::list(&self.0.handle, &call, job::Scope::All, |job| {
+        let v1::FindJobsRequest { target, ids, unsuccessful, limit } = request.into_inner();
+        let wanted = v1::ListJobsRequest { ids, limit, ..Default::default() };
+        let found = job_list::list(&self.0.handle, &call, wanted, |job| {
             target.as_ref().is_none_or(|target| job.target == *target)
-                && (ids.is_empty() || ids.contains(&job.id))
                 && !(unsuccessful && job.ending == Some(Ending::Success))
         });
         found.await.map(Response::new)

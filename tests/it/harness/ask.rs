@@ -104,7 +104,7 @@ pub(crate) fn instances(socket: &Path) -> Vec<v1::InstanceInfo> {
 pub(crate) fn jobs(socket: &Path) -> Vec<v1::Job> {
     let answer = rpc::ask(socket, |channel| async move {
         let mut jobs = JobServiceClient::new(channel).max_decoding_message_size(usize::MAX);
-        jobs.list_jobs(v1::ListJobsRequest { active: false }).await
+        jobs.list_jobs(v1::ListJobsRequest::default()).await
     });
     answer.unwrap().into_inner().jobs
 }

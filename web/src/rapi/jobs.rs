@@ -28,10 +28,8 @@ async fn get(ask: &ApiRequest, id: u64) -> Result<Job, Refusal> {
 }
 
 pub(super) async fn all(ask: &ApiRequest) -> Result<Vec<Value>, Refusal> {
-    let list = |master: muster_client::Master| async move {
-        master.jobs().list_jobs(ListJobsRequest { active: false }).await
-    };
-    Ok(ask_master(&ask.master, list).await?.jobs.iter().map(|job| shown(job, ask.names)).collect())
+    let jobs = muster_client::lists::jobs(&ask.master, ListJobsRequest::default()).await?;
+    Ok(jobs.iter().map(|job| shown(job, ask.names)).collect())
 }
 
 pub(super) async fn one(ask: &ApiRequest, id: &str) -> Answer {

@@ -1,6 +1,6 @@
 //! `gnt-job list`, `list-fields` and `info`.
 
-use muster_client::{Master, answer};
+use muster_client::{Master, answer, lists};
 use muster_proto::v1::{GetJobRequest, Job, JobStatus, ListJobsRequest};
 
 use super::listing::Listing;
@@ -47,7 +47,10 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: JobQuery) -> Result
 /// Fetches jobs without their logs and results: those with the `ids` in that order, or all.
 async fn summaries(master: &Master, ids: &[u64], states: JobStateFlags) -> Result<Vec<Job>, Failure> {
     let active = (states.pending || states.running) && !states.error && !states.finished && ids.is_empty();
-    let mut jobs = answer(master.jobs().list_jobs(ListJobsRequest { active })).await?.jobs;
+    // A named job in another state is left out, but must not be reported as unknown.
+    let statuses = if ids.is_empty() { statuses(states) } else { Vec::new() };
+    let request = ListJobsRequest { active, ids: ids.to_vec(), statuses, ..Default::default() };
+    let mut jobs = lists::jobs(master, request).await?;
     if !ids.is_empty() {
         let find = |id: &u64| {
             jobs.iter().find(|job| job.id == *id).cloned().ok_or_else(|| {
@@ -68,6 +71,11 @@ async fn details(master: &Master, ids: &[u64]) -> Result<Vec<Job>, Failure> {
         jobs.push(answer(master.jobs().get_job(GetJobRequest { id: *id })).await?);
     }
     Ok(jobs)
+}
+
+fn statuses(states: JobStateFlags) -> Vec<i32> {
+    let all = (0..).map_while(|status| JobStatus::try_from(status).ok()).map(i32::from);
+    all.filter(|status| wanted(&Job { status: *status, ..Job::default() }, states)).collect()
 }
 
 fn wanted(job: &Job, states: JobStateFlags) -> bool {

@@ -187,7 +187,7 @@ impl Client {
     /// Returns when the jobs that added the nodes ended, in order.
     pub(crate) async fn nodes_added_ms(&self) -> Result<Vec<u64>, Failure> {
         let mut jobs = JobServiceClient::new(self.line()).max_decoding_message_size(usize::MAX);
-        let listed = jobs.list_jobs(v1::ListJobsRequest { active: false }).await?.into_inner().jobs;
+        let listed = jobs.list_jobs(v1::ListJobsRequest::default()).await?.into_inner().jobs;
         let added = listed.iter().filter(|job| job.op_id == "OP_ADD_NODE").filter_map(|job| job.ended_ms);
         Ok(added.collect())
     }
@@ -229,7 +229,11 @@ impl Client {
     /// Removes the instances and archives the jobs of this run, and of one that was killed.
     pub(crate) async fn clean_up(&self) -> Result<(), Failure> {
         let mut jobs = JobServiceClient::new(self.line());
-        let active = jobs.list_jobs(v1::ListJobsRequest { active: true }).await?.into_inner().jobs;
+        let active = jobs
+            .list_jobs(v1::ListJobsRequest { active: true, ..Default::default() })
+            .await?
+            .into_inner()
+            .jobs;
         for left in active.iter().filter(|job| job.reason == REASON) {
             // However it ends.
             self.follow(left.id).await.ok();
@@ -241,7 +245,7 @@ impl Client {
     /// Archives its jobs that are over.
     pub(crate) async fn archive(&self) -> Result<(), Failure> {
         let mut jobs = JobServiceClient::new(self.line()).max_decoding_message_size(usize::MAX);
-        let listed = jobs.list_jobs(v1::ListJobsRequest { active: false }).await?.into_inner().jobs;
+        let listed = jobs.list_jobs(v1::ListJobsRequest::default()).await?.into_inner().jobs;
         let own: Vec<u64> = listed.iter().filter(|job| job.reason == REASON).map(|job| job.id).collect();
         for ids in own.chunks(AT_ONCE) {
             jobs.archive_jobs(v1::ArchiveJobsRequest { ids: ids.to_vec(), older_than_ms: None }).await?;

@@ -73,6 +73,9 @@ pub(super) async fn instance_summaries(master: &Master) -> Result<Vec<InstanceIn
 }
 
 impl Source {
+    /// The finished jobs that a page looks at, so that its cost does not follow the cluster's age.
+    pub(crate) const FINISHED_JOBS_MAX: u32 = 2_000;
+
     pub(crate) async fn open(gateway: &Master, user: &User, shared: Arc<Shared>) -> Result<Self, Refusal> {
         let (master, mut rights) = Rights::fetch(gateway, user).await?;
         let cluster = if rights.roles.highest() == Role::None {
@@ -184,8 +187,10 @@ impl Source {
         only(self.list_nodes(vec![name.to_owned()]).await)
     }
 
-    /// Lists jobs, the newest first.
+    /// Lists the unfinished jobs and up to [`Self::FINISHED_JOBS_MAX`] others, the newest first.
     pub(crate) async fn jobs(&self, wanted: FindJobsRequest) -> Result<Vec<Job>, Refusal> {
+        let limit = if wanted.ids.is_empty() { Self::FINISHED_JOBS_MAX } else { 0 };
+        let wanted = FindJobsRequest { limit, ..wanted };
         let found =
             query(&self.master, wanted.clone(), async |master, it| master.summaries().find_jobs(it).await)
                 .await;

@@ -8,6 +8,7 @@ use super::job_status::{buttons, is_going, outcome, script_words, sentence, who}
 use crate::{
     answer::Refusal,
     console::{
+        data::Source,
         request::PageRequest,
         ui::{
             Column, List, Order, Page, Severity, Tab, badge, capitalized, message, moment, name, table,
@@ -91,7 +92,13 @@ pub(super) fn rows<'a>(jobs: impl IntoIterator<Item = &'a Job>) -> Markup {
 }
 
 pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
-    let rows = LIST.render(visit, &visit.data.jobs(FindJobsRequest::default()).await?, |_| html! {});
+    let jobs = visit.data.jobs(FindJobsRequest::default()).await?;
+    let rows = html! {
+        (LIST.render(visit, &jobs, |_| html! {}))
+        @if u32::try_from(jobs.len()).is_ok_and(|count| count >= Source::FINISHED_JOBS_MAX) {
+            p .more { "This list has only the newest " (Source::FINISHED_JOBS_MAX) " finished jobs. Search for an older one by its number, or use gnt-job list." }
+        }
+    };
     Ok(Page::live("Jobs", Tab::JOBS, vec![("title", title("Jobs", html! {})), ("rows", rows)]))
 }
 

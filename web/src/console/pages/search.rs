@@ -110,6 +110,9 @@ async fn others(visit: &PageRequest, search: &Search) -> Result<Markup, Refusal>
 async fn found_jobs(visit: &PageRequest, search: &Search) -> Result<Markup, Refusal> {
     let mut found = visit.data.jobs(FindJobsRequest::default()).await?;
     let number = visit.value("find").parse().ok();
+    if let Some(id) = number.filter(|id| found.iter().all(|job| job.id != *id)) {
+        found.extend(visit.data.jobs_numbered(&[id]).await?);
+    }
     found.retain(|job| Some(job.id) == number || search.matches([&job_title(job), &job.reason]));
     found.sort_by_key(|job| Some(job.id) != number);
     let list = address(Tab::JOBS.path, &[("q", visit.value("find"))]);

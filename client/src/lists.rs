@@ -1,0 +1,36 @@
+//! Lists that can be too long for one response, and are fetched in pages.
+
+use std::collections::BTreeMap;
+
+use muster_proto::v1::{Job, ListJobsRequest};
+use tonic::Status;
+
+use crate::{Master, ask};
+
+/// About a megabyte, which is well below the limits of gRPC libraries.
+const PAGE: u32 = 2_000;
+
+/// Returns the jobs that are not archived and match a request, by ID. The request's own limit and page are ignored.
+///
+/// # Errors
+/// What the master answered, or why it did not.
+pub async fn jobs(master: &Master, wanted: ListJobsRequest) -> Result<Vec<Job>, Status> {
+    let (mut jobs, mut request) = (BTreeMap::new(), ListJobsRequest { limit: PAGE, page: None, ..wanted });
+    loop {
+        let list = |master: Master| {
+            let request = request.clone();
+            async move { master.jobs().list_jobs(request).await }
+        };
+        let response = ask(master, list).await?;
+        // An older master does not filter.
+        let matching = response.jobs.into_iter().filter(|job| {
+            (request.ids.is_empty() || request.ids.contains(&job.id))
+                && (request.statuses.is_empty() || request.statuses.contains(&job.status))
+        });
+        jobs.extend(matching.map(|job| (job.id, job)));
+        match response.next_page {
+            Some(page) => request.page = Some(page),
+            None => return Ok(jobs.into_values().collect()),
+        }
+    }
+}
