@@ -1,5 +1,5 @@
 //! The master's periodic tasks: retrying cleanups, missed post runs and deferred jobs, renewing certificates that are due,
-//! repairing mirrors, restarting and recovering guests, and scheduled backups.
+//! repairing mirrors, restarting and recovering guests, scheduled backups, and upkeep.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +22,9 @@ use crate::{
         hosts::{hookset, host_facts, renewal},
         master::Master,
         state::LeaderState,
+        upkeep,
     },
+    services::verify,
     store::{Batch, RecordWriter, encode, keys},
 };
 
@@ -69,6 +71,10 @@ pub(crate) fn start(master: &Master) {
         Task::optional("backup-schedules").run(backup_tasks::run(term.clone(), Scope::Schedules)),
         Task::optional("backup-records").run(backups::records::run(handle.clone())),
         Task::optional("offsite-backups").run(backup_tasks::run(term.clone(), Scope::Offsite)),
+        Task::optional("job-history").run(upkeep::run_history(term.clone())),
+        Task::optional("scheduled-checks").run(upkeep::run_checks(term.clone())),
+        Task::optional("scheduled-verify").run(verify::run_scheduled(term.clone())),
+        Task::optional("removed-backups").run(upkeep::run_removed(term.clone())),
         Task::optional("event-hooks").run(event_hooks::run_queue(events.clone(), handle.clone())),
         Task::optional("problems").run(monitor::run_problems(term.clone())),
         Task::optional("guest-events").run(monitor::run_guest_events(term.clone())),

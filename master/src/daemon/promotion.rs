@@ -42,6 +42,7 @@ use crate::{
         },
         master::Master,
         state::LeaderState,
+        upkeep_records::UpkeepRecords,
     },
     nodes::{
         Limits, NodeRegistry, Settings,
@@ -216,6 +217,7 @@ impl Promotion<'_> {
             store: self.config.store(),
             sessions: crate::leader::sessions::Sessions::load(records)?,
             problems: Arc::new(Problems::load(records)?),
+            upkeep: UpkeepRecords::load(records)?,
             notifier: Arc::new(Notifier::load(records, self.config.store())?),
             allocator_dir: self.config.allocator_dir.clone(),
             image_fetches: Default::default(),

@@ -5,10 +5,12 @@
 //! | [`cluster_handle`], `http_client` | shared access to the configuration, the nodes and the driver; outgoing HTTP |
 //! | `reconcile`, `sessions` | the parts that reconcilers share, such as back-off and submission; login sessions |
 //! | [`events`], `backups` | the event log, problems and notifications; the records of backups |
+//! | `upkeep_records` | the calendar of history, and the results of scheduled checks |
 //! | [`hosts`] | enrolment, host facts, the hook set, images and the master address |
 //! | [`guests`] | the status of guests, and their restart, repair and recovery |
 //! | `state`, [`master`] | the structures that own the subsystems above |
 //! | `offsite`, `roll`, `backup_tasks` | the master's part in off-site work and in rolls; the scheduler of backups |
+//! | `upkeep` | the retention of jobs and of removed instances' backups; scheduled checks |
 //! | `health` | the checks of `verify`, and the tasks that turn their findings into problems |
 //! | [`jobs`] | admission, the driver's thread, and the execution of the engine's effects |
 
@@ -27,3 +29,5 @@ pub(crate) mod reconcile;
 pub(crate) mod roll;
 pub(crate) mod sessions;
 pub(crate) mod state;
+pub(crate) mod upkeep;
+pub(crate) mod upkeep_records;

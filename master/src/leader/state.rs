@@ -51,6 +51,7 @@ pub(crate) struct LeaderState {
     pub(crate) lost_volumes: super::guests::lost_volumes::LostVolumes,
     pub(crate) store: PathBuf,
     pub(crate) problems: Arc<Problems>,
+    pub(crate) upkeep: super::upkeep_records::UpkeepRecords,
     pub(crate) notifier: Arc<Notifier>,
     pub(crate) allocator_dir: PathBuf,
     pub(crate) image_fetches: Fetches,

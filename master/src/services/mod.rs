@@ -51,7 +51,7 @@ mod reduced;
 mod rehearse;
 mod schedules;
 mod summary;
-mod verify;
+pub(crate) mod verify;
 mod watch;
 mod watcher;
 

@@ -103,6 +103,7 @@ fn leave(master: &Master) {
     term.watcher.clear();
     term.recovery.clear();
     term.problems.clear();
+    term.upkeep.clear();
     term.notifier.clear();
     term.handle.nodes.end_members();
     *lock(&master.farewell) = Some(tokio::spawn(farewell(term.clone())));

@@ -4,5 +4,6 @@ mod exports;
 mod hook_sets;
 mod hooks;
 mod run;
+mod scheduled;
 
-pub(super) use self::run::verify;
+pub(crate) use self::scheduled::{run as run_scheduled, verify};

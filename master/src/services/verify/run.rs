@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use muster_core::{problems::Finding, upkeep, verify::VerifyCode};
 use muster_proto::v1;
 use tonic::Status;
 
@@ -24,11 +25,17 @@ use crate::{
     services::{images::image_findings, query::node_hooks},
 };
 
+pub(super) struct Examined {
+    pub(super) response: v1::VerifyResponse,
+    /// The findings of the checks that call the nodes.
+    pub(super) deep: Vec<Finding>,
+}
+
 /// Checks everything; asks all nodes, one wait in all.
 ///
 /// # Errors
 /// When there is no cluster here, or it is destroyed meanwhile.
-pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Status> {
+pub(super) async fn examine(term: &LeaderState) -> Result<Examined, Status> {
     crate::leader::guests::comparison::confirm_now(&term.handle).await?;
     let before = term.handle.cluster()?;
     let busy = Busy::begin(&term.handle.view);
@@ -55,6 +62,10 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     let busy = busy.end(&term.handle.view, finished, &before, &cluster);
     let running = RunningGuests::new(&term.handle, &cluster);
     let mut findings = check(term, &cluster, &running, &busy, |node| names.contains(node));
+    // The client runs the site's checks itself.
+    let failed = term.upkeep.checks.get().findings(&cluster);
+    findings.all.extend(failed.into_iter().filter(|it| it.code != VerifyCode::ClusterVerify));
+    let shallow = findings.all.len();
     hook_set_findings(&cluster, &sets, &mut findings);
     exports.findings(&term.handle, &cluster, &busy, &mut findings);
     term.lost_volumes.update(pools.verdicts(|volume| busy.has_file(volume)), &cluster);
@@ -64,12 +75,15 @@ pub(crate) async fn verify(term: &LeaderState) -> Result<v1::VerifyResponse, Sta
     }
     let mut advice = advice(term, &cluster, &running);
     advice.extend(recovery_findings(rehearsed, &mut findings));
+    advice.extend(upkeep::advice(&cluster));
     findings.all.extend(images);
+    let deep = findings.all[shallow..].to_vec();
     findings.all.sort_by_key(|finding| !finding.error);
-    Ok(v1::VerifyResponse {
+    let response = v1::VerifyResponse {
         findings: findings.all.iter().map(Into::into).collect(),
         advice,
         nodes_checked: u32::try_from(names.len()).unwrap_or(u32::MAX),
         instances_checked: u32::try_from(cluster.instances.len()).unwrap_or(u32::MAX),
-    })
+    };
+    Ok(Examined { response, deep })
 }

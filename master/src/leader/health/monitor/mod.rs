@@ -5,4 +5,8 @@ mod guests;
 mod problems;
 mod snapshot;
 
-pub(crate) use self::{guests::run_guest_events, problems::run_problems, snapshot::snapshot};
+pub(crate) use self::{
+    guests::run_guest_events,
+    problems::run_problems,
+    snapshot::{cached_findings, snapshot},
+};

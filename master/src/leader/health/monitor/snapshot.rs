@@ -15,7 +15,7 @@ use crate::leader::{
     events::problems::Snapshot,
     guests::running_guests::RunningGuests,
     health::{
-        checks::{Busy, check, exports::recorded_losses, polled_pools},
+        checks::{Busy, Findings, check, exports::recorded_losses, polled_pools},
         volumes,
     },
     state::LeaderState,
@@ -40,16 +40,29 @@ impl Inputs {
     }
 }
 
-pub(crate) fn snapshot(term: &LeaderState, cluster: &Cluster) -> Snapshot {
-    let (taken, busy) = (Instant::now(), Busy::begin(&term.handle.view));
+/// Runs the checks that call no node. Also returns the nodes that are away.
+pub(crate) fn cached_findings(
+    term: &LeaderState,
+    cluster: &Cluster,
+    running: &RunningGuests,
+    busy: &Busy,
+) -> (Findings, BTreeSet<NodeName>) {
     let mut away = Inputs::of(&term.handle, cluster).away;
-    let running = RunningGuests::new(&term.handle, cluster);
-    let mut findings = check(term, cluster, &running, &busy, |_| true);
+    let mut findings = check(term, cluster, running, busy, |_| true);
     // A node can fail during the checks.
     away.extend(Inputs::of(&term.handle, cluster).away);
     recorded_losses(cluster, &mut findings);
-    volumes::findings(term, cluster, &busy, &away, &mut findings);
+    volumes::findings(term, cluster, busy, &away, &mut findings);
     polled_pools(&term.host_facts, cluster, &away, &mut findings);
+    (findings, away)
+}
+
+pub(crate) fn snapshot(term: &LeaderState, cluster: &Cluster) -> Snapshot {
+    let (taken, busy) = (Instant::now(), Busy::begin(&term.handle.view));
+    let running = RunningGuests::new(&term.handle, cluster);
+    let (mut findings, away) = cached_findings(term, cluster, &running, &busy);
+    findings.all.extend(term.upkeep.checks.get().findings(cluster));
+    findings.all.extend(term.upkeep.verification.get().findings.iter().cloned());
     let (mut capacity, mut instances) = (capacity(term, cluster, &away), BTreeMap::new());
     for instance in cluster.instances.values() {
         *instances.entry((instance.project, running.status(cluster, instance).as_str())).or_default() += 1;

@@ -6,6 +6,7 @@ use futures::future::join_all;
 use muster_core::{
     model::{Cluster, Disk, Instance},
     names::NodeName,
+    problems::Finding,
     storage::{Pool, PoolName, VolumeRef},
     verify::VerifyCode,
 };
@@ -226,7 +227,9 @@ impl Answer<'_> {
         let skipped = self.skipped.iter().map(|it| &it.disk);
         let in_use = listed(&format!("not checked in pool {name} while a job is running"), skipped);
         for text in late.into_iter().chain(in_use) {
-            findings.warning("node", node, VerifyCode::NodeDisk, text);
+            // It says nothing against the volumes, so it opens no problem.
+            let finding = Finding::warning("node", node.to_string(), VerifyCode::NodeDisk, text);
+            findings.all.push(Finding { is_planned: true, ..finding });
         }
     }
 
