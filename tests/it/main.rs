@@ -63,3 +63,4 @@ mod tidy;
 mod tooling;
 mod upgrade;
 mod web;
+mod years;

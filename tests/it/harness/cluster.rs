@@ -231,7 +231,12 @@ impl Cluster {
         Self::made(args, |_| {}, set)
     }
 
-    fn made(args: &[&str], prepare: impl FnOnce(&Self), wrap: impl FnOnce(Command) -> Command) -> Self {
+    /// As [`Cluster::with_prepared`], with a changed command for its first daemons.
+    pub(crate) fn made(
+        args: &[&str],
+        prepare: impl FnOnce(&Self),
+        wrap: impl FnOnce(Command) -> Command,
+    ) -> Self {
         Self::made_within(COMMAND_LIMIT, args, prepare, wrap)
     }
 

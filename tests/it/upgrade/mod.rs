@@ -6,6 +6,7 @@ mod from_0_3_0;
 mod incompatible;
 mod interface;
 mod listings;
+mod many_jobs;
 mod newer;
 mod old_master;
 pub(crate) mod real_releases;
