@@ -86,7 +86,7 @@ pub(crate) fn start(master: &Master) {
         Task::optional("alive-record").run(every(alive_period, term.clone(), note_alive)),
         Task::optional("master-address").run(every(LEASE_RENEWAL_INTERVAL, term.clone(), renew_address)),
         Task::optional("engine-tick").run(every(TICK_PERIOD, term.clone(), tick)),
-        Task::optional("node-certificates").run(renewal::run(term.clone())),
+        Task::optional("node-certificates").run(renewal::run(handle.clone())),
         Task::optional("master-certificate").run(every(OWN_PERIOD, term.clone(), renew_own)),
     ];
     for task in all {

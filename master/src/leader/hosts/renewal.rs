@@ -5,7 +5,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -21,7 +20,6 @@ use crate::{
     leader::{
         cluster_handle::ClusterHandle,
         reconcile::{Backoff, RetryPolicy, Submitter, ask_again, routine, urgent},
-        state::LeaderState,
     },
     nodes::certificates::{has_lapsed, is_renewal_due},
     pki::ca::may_have_data_certificate,
@@ -34,15 +32,15 @@ const PASS_GAP: Duration = Duration::from_millis(200);
 const RETRIES: RetryPolicy = RetryPolicy { first: Duration::from_secs(15), max: Duration::from_secs(3600) };
 
 /// Runs until it is dropped.
-pub(crate) async fn run(term: Arc<LeaderState>) {
+pub(crate) async fn run(handle: ClusterHandle) {
     let mut renewer = Renewer::default();
     loop {
         tasks::pass();
-        renewer.pass(&term.handle).await;
+        renewer.pass(&handle).await;
         sleep(PASS_GAP).await;
         tokio::select! {
             () = sleep(PERIOD) => {}
-            () = term.handle.nodes.certificate_lapsed() => {}
+            () = handle.nodes.certificate_lapsed() => {}
         }
     }
 }
