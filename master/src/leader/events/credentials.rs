@@ -15,11 +15,9 @@ use tonic::Status;
 use super::durable::Durable;
 use crate::{
     leader::cluster_handle::ClusterHandle,
-    store::{Records, ValueError},
+    store::{Records, ValueError, keys},
 };
 
-/// The key of the record.
-const TOKEN_USE: &str = "token_use";
 /// A token's use is recorded at most this often, so that a busy token causes few commits.
 const USE_STEP_MS: u64 = 7 * 86_400_000;
 /// A console reports every 20 s. One that is silent for this long has been stopped.
@@ -37,7 +35,7 @@ pub(crate) struct TokenUse {
 
 impl TokenUse {
     pub(super) fn load(records: &Records) -> Result<Self, ValueError> {
-        Ok(TokenUse { stored: Durable::load(records, TOKEN_USE)?, unsaved: Mutex::default() })
+        Ok(TokenUse { stored: Durable::load(records, keys::TOKEN_USE)?, unsaved: Mutex::default() })
     }
 
     pub(crate) fn last_ms(&self, hash: &str) -> Option<u64> {
