@@ -129,7 +129,7 @@ fn dispatch(
             Ok(Output { path: Some(path.display().to_string()), empty_disks, ..Output::default() })
         }
         NodeCall::ExportRemove { export } => done(on.exports.remove(*export)),
-        NodeCall::ExportCheck { export } => done(on.exports.check(*export, tell, cancel)),
+        NodeCall::ExportCheck { export } => done(on.exports.check(*export, task.bandwidth, tell, cancel)),
         NodeCall::DisksSnapshot { instance, disks, .. } => {
             done(backup::copy_for_export(on, job, *instance, disks, task))
         }

@@ -9,7 +9,8 @@ use muster_core::{
     names::{GenerationName, NodeName},
 };
 use muster_host::{
-    MODE_PRIVATE, error_chain, failed, hex_of, make_private_dir, remove_file, sync_dir, write_atomic,
+    MODE_PRIVATE, Throttle, error_chain, failed, hex_of, make_private_dir, remove_file, sync_dir,
+    write_atomic,
 };
 
 use super::{
@@ -77,11 +78,13 @@ fn check_data(
     directory: &Directory,
     name: &GenerationName,
     verified: Option<&GenerationName>,
-    cancel: &Cancel,
+    Task { cancel, bandwidth, .. }: Task<'_>,
 ) -> Result<()> {
+    let mut throttle = Throttle::new(bandwidth);
+    let sink = &mut |_, data: &[u8]| Ok(cancel.wait(throttle.charge(data.len()).unwrap_or_default())?);
     read_manifest(directory, name)?.1.into_iter().enumerate().try_for_each(|(index, size)| {
         let verified = verified.and_then(|it| Chain::open(directory, it, index, size).ok());
-        Chain::open(directory, name, index, size)?.read(0, verified, &mut |_, _| check_cancel(cancel))
+        Chain::open(directory, name, index, size)?.read(0, verified, sink)
     })
 }
 
@@ -122,7 +125,7 @@ pub(super) fn stage(
         directory.answer_suspicion(name)?;
     }
     let check = |parent| match is_suspect {
-        true => check_data(&directory, parent, None, cancel),
+        true => check_data(&directory, parent, None, Task::new(&|_| (), cancel)),
         false => check_structure(&directory, parent, read_manifest(&directory, parent)?.1, cancel),
     };
     match parent.map(check).transpose() {
@@ -193,7 +196,7 @@ pub(super) fn verify(directory: &Directory, names: &[GenerationName], task: Task
             percent: u32::try_from(done * 100 / names.len()).ok(),
             copy: None,
         });
-        match check_data(directory, name, verified, task.cancel) {
+        match check_data(directory, name, verified, task) {
             Ok(()) => verified = Some(name),
             Err(error @ (BackupError::Damaged { .. } | BackupError::File(_))) => {
                 defects.entry(error_chain(&error)).or_default().push(number.to_string())

@@ -190,8 +190,15 @@ pub trait ExportStore: Send + Sync {
         cancel: &Cancel,
     ) -> Result<PathBuf, StorageError>;
 
-    /// Compares the images of a published export with their checksums. Reads all images; ends soon after it was cancelled.
-    fn check(&self, export: Uuid, tell: ProgressFn<'_>, cancel: &Cancel) -> Result<(), StorageError>;
+    /// Compares the images of a published export with their checksums. Reads all images, at `bandwidth` MiB/s unless that is
+    /// 0; ends soon after it was cancelled.
+    fn check(
+        &self,
+        export: Uuid,
+        bandwidth: u32,
+        tell: ProgressFn<'_>,
+        cancel: &Cancel,
+    ) -> Result<(), StorageError>;
 
     /// Removes an export, staged or published; one that is gone is fine.
     fn remove(&self, export: Uuid) -> Result<(), StorageError>;

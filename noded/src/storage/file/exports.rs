@@ -130,7 +130,13 @@ impl ExportStore for FileExports {
         self.sync_folder().map(|()| published)
     }
 
-    fn check(&self, export: Uuid, tell: ProgressFn<'_>, cancel: &Cancel) -> Result<(), StorageError> {
+    fn check(
+        &self,
+        export: Uuid,
+        bandwidth: u32,
+        tell: ProgressFn<'_>,
+        cancel: &Cancel,
+    ) -> Result<(), StorageError> {
         let published = self.published(export);
         if !exists(&published)? {
             return Err(StorageError::NoExport { what: "export", export });
@@ -147,7 +153,9 @@ impl ExportStore for FileExports {
         for name in Self::images(&published)? {
             let (method, digest) = Method::take(&mut expected, &name)
                 .ok_or_else(|| damaged(&name, "it has no checksum in SHA256SUMS"))?;
-            if Self::digest(export, &published, &name, Some(method), Task::new(tell, cancel))?.1 != digest {
+            if Self::digest(export, &published, &name, Some(method), Task { tell, cancel, bandwidth })?.1
+                != digest
+            {
                 return Err(damaged(&name, "its checksum does not match SHA256SUMS"));
             }
         }
@@ -282,9 +290,10 @@ mod tests {
         let checked = tool.unwrap();
         assert!(checked.status.success(), "{checked:?}");
 
-        let check = || exports.check(EXPORT, &|_| (), &Cancel::default()).map_err(|error| error.to_string());
+        let check =
+            || exports.check(EXPORT, 0, &|_| (), &Cancel::default()).map_err(|error| error.to_string());
         check().unwrap();
-        assert!(matches!(exports.check(EXPORT, &|_| (), &cancel), Err(StorageError::Cancelled(EXPORT))));
+        assert!(matches!(exports.check(EXPORT, 0, &|_| (), &cancel), Err(StorageError::Cancelled(EXPORT))));
         let fails = |part: &str| {
             let error = check().unwrap_err();
             assert!(error.contains(part), "{error}");
@@ -312,7 +321,7 @@ mod tests {
         ));
         assert!(matches!(exports.open_write(EXPORT, &sda), Err(StorageError::NoExport { .. })));
         assert!(matches!(
-            exports.check(EXPORT, &|_| (), &Cancel::default()),
+            exports.check(EXPORT, 0, &|_| (), &Cancel::default()),
             Err(StorageError::NoExport { .. })
         ));
         exports.stage(EXPORT).unwrap();
