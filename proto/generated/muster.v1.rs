@@ -6701,6 +6701,12 @@ pub struct ListRemoteBackupsRequest {
     pub remote: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
     pub instance: ::core::option::Option<::prost::alloc::string::String>,
+    /// The most backups in the response, of which the server may send fewer; 0 for all.
+    #[prost(uint32, tag = "3")]
+    pub page_size: u32,
+    /// The next_page_token of the previous response. It is valid for ten minutes.
+    #[prost(string, tag = "4")]
+    pub page_token: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemoteBackups {
@@ -6721,6 +6727,9 @@ pub struct RemoteBackups {
     /// The ID of the newest take-over.
     #[prost(string, optional, tag = "6")]
     pub claim: ::core::option::Option<::prost::alloc::string::String>,
+    /// Empty on the last page. Later pages have only this field and the backups.
+    #[prost(string, tag = "7")]
+    pub next_page_token: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoteBackup {
@@ -6735,6 +6744,9 @@ pub struct RemoteBackup {
     /// Whether its writer had lost the remote to a take-over.
     #[prost(bool, tag = "4")]
     pub is_superseded: bool,
+    /// Whether its instance was in this cluster, and has been removed. Nodes do not set it.
+    #[prost(bool, tag = "5")]
+    pub is_removed: bool,
 }
 /// The description of a backup. For a configuration, owner and name are those of the cluster.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6821,7 +6833,7 @@ pub struct RemoteSettings {
     /// The limit of each upload in MiB/s; 0 for none.
     #[prost(uint32, optional, tag = "8")]
     pub bandwidth: ::core::option::Option<u32>,
-    /// Most uploads that the master starts at a time.
+    /// Most uploads that the master starts at a time. A batch of a schedule's uploads counts as one.
     #[prost(uint32, optional, tag = "9")]
     pub parallel: ::core::option::Option<u32>,
     /// An upload is overdue after this time.
@@ -7395,6 +7407,17 @@ pub struct Segments {
     pub count: u64,
     #[prost(string, tag = "2")]
     pub sha256: ::prost::alloc::string::String,
+    /// The instance whose directory has them, in a shared snapshot.
+    #[prost(string, optional, tag = "3")]
+    pub owner: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The uploads that the master has started together.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UploadBatch {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub size: u32,
 }
 /// The newest backup of an instance, or of the configuration, that the cluster has recorded as uploaded.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7423,7 +7446,7 @@ pub struct RemoteTakeOver {
     #[prost(uint64, tag = "6")]
     pub now_ms: u64,
 }
-/// Take-overs, claims, recorded uploads and verified uploads need protocol 5.
+/// Take-overs, claims, recorded uploads, verified uploads and batches need protocol 5.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemoteTask {
     #[prost(oneof = "remote_task::Task", tags = "1, 2, 3, 4, 5, 6")]
@@ -7453,6 +7476,8 @@ pub mod remote_task {
         pub label: ::core::option::Option<super::BackupLabel>,
         #[prost(bool, tag = "4")]
         pub verifies: bool,
+        #[prost(message, optional, tag = "5")]
+        pub batch: ::core::option::Option<super::UploadBatch>,
     }
     /// Uploads the archive of StageConfiguration.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7518,6 +7543,11 @@ pub struct QueryRemoteRequest {
     /// Lists only the newest backup of each owner.
     #[prost(bool, tag = "6")]
     pub newest_only: bool,
+    /// As in ListRemoteBackupsRequest, but without a size a long list is refused. Release 0.3.0 ignores both.
+    #[prost(uint32, tag = "7")]
+    pub page_size: u32,
+    #[prost(string, tag = "8")]
+    pub page_token: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct QueryRemoteResponse {

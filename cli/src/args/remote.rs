@@ -155,10 +155,10 @@ pub(crate) struct RemoteFlags {
     /// Keep the last backup of so many months [default: 6]
     #[arg(long, value_name = "N", value_parser = amounts::count)]
     keep_monthly: Option<u32>,
-    /// Limit each upload to RATE, in MiB/s [default: none]
+    /// Limit each upload, batch of uploads and check to RATE, in MiB/s [default: none]
     #[arg(long, value_name = "RATE", value_parser = amounts::bandwidth)]
     bandwidth: Option<u32>,
-    /// Start at most so many uploads at a time [default: 1]
+    /// Start at most so many uploads or batches of uploads at a time [default: 1]
     #[arg(long, value_name = "N", value_parser = amounts::count)]
     parallel: Option<u32>,
     /// Report an upload as overdue after this time [default: 24h]

@@ -195,7 +195,10 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
         BackupOperation::Upload { name, backup, operation } => {
             let BackupChoice { remote, node, generation, id, .. } = backup.into();
             let remote = remote.expect("the flag is required");
-            OperationBatch::one(BackupUpload { instance: name, remote, node, generation, id }, operation)
+            OperationBatch::one(
+                BackupUpload { instance: name, remote, node, generation, id, batch: None },
+                operation,
+            )
         }
         BackupOperation::Drill { name, backup, node, pool, timeout, placement, operation } => {
             let (backup, placement) = (backup.into(), placement.into());

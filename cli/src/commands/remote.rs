@@ -2,11 +2,11 @@
 
 use muster_client::{Master, answer};
 use muster_core::{
-    names::{NodeName, RemoteName},
+    names::{InstanceName, NodeName, RemoteName},
     offsite::Location,
     ops::{RemoteAdd, RemoteCheck, RemoteModify, RemotePrune, RemoteRemove, RemoteSave, RemoteSettings},
 };
-use muster_proto::v1::{GetOffsiteStatusRequest, ListRemoteBackupsRequest, OffsiteStatus};
+use muster_proto::v1::{GetOffsiteStatusRequest, ListRemoteBackupsRequest, OffsiteStatus, RemoteBackups};
 use uuid::Uuid;
 
 use super::{
@@ -18,6 +18,30 @@ use crate::{
     exit::Failure,
     output::{fields::select, note, print, remotes as render},
 };
+
+const PAGE_SIZE: u32 = 5000;
+
+/// Reads all pages of a remote's list. A master of release 0.3.0 sends just one.
+async fn backups(
+    connection: &ConnectionFlags,
+    remote: &RemoteName,
+    instance: Option<&InstanceName>,
+) -> Result<RemoteBackups, Failure> {
+    let master = Master::connect(connection).await?;
+    let request = |page_token| ListRemoteBackupsRequest {
+        remote: remote.to_string(),
+        instance: instance.map(ToString::to_string),
+        page_size: PAGE_SIZE,
+        page_token,
+    };
+    let mut listed = answer(master.offsite().list_remote_backups(request(String::new()))).await?;
+    while !listed.next_page_token.is_empty() {
+        let next = answer(master.offsite().list_remote_backups(request(listed.next_page_token))).await?;
+        listed.backups.extend(next.backups);
+        listed.next_page_token = next.next_page_token;
+    }
+    Ok(listed)
+}
 
 async fn fetch(connection: &ConnectionFlags) -> Result<OffsiteStatus, Failure> {
     Ok(answer(Master::connect(connection).await?.offsite().get_offsite_status(GetOffsiteStatusRequest {}))
@@ -51,12 +75,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: RemoteVerb) -> Resul
         }
         RemoteVerb::Backups { name, instance, list } => {
             let selection = select(render::BACKUP_FIELDS, render::BACKUP_DEFAULT, list)?;
-            let request = ListRemoteBackupsRequest {
-                remote: name.to_string(),
-                instance: instance.clone().map(Into::into),
-            };
-            let listed =
-                answer(Master::connect(connection).await?.offsite().list_remote_backups(request)).await?;
+            let listed = backups(connection, name, instance.as_ref()).await?;
             if listed.unknown > 0 {
                 note(&format!("Snapshots of a newer release are left out: {}", listed.unknown));
             }

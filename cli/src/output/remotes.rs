@@ -60,6 +60,7 @@ pub(crate) const BACKUP_FIELDS: &[Field<RemoteBackup>] = &[
         state if state.is_empty() => Value::text("sound"),
         state => Value::Text(state),
     }),
+    field("removed", "Removed", |it: &RemoteBackup| Value::Bool(it.is_removed)),
     field("owner_uuid", "Owner_UUID", |it: &RemoteBackup| Value::Text(label(it).owner)),
     field("cluster_uuid", "Cluster_UUID", |it: &RemoteBackup| Value::Text(label(it).cluster)),
     field("snapshot", "Snapshot", |it: &RemoteBackup| Value::text(&it.snapshot)),

@@ -12,12 +12,14 @@ use crate::{
         backup::{BackupSchedule, DAY_MS, Drills, sort_by_age},
     },
     names::{InstanceName, NodeName, RemoteName, ScheduleName},
-    offsite::{Remote, TaskKey, TaskKind},
+    offsite::{Cohort, Remote, TaskKey, TaskKind},
     ops::{BackupChoice, BackupDrill, BackupExport, BackupUpload, Op, RemotePrune, RemoteSave},
 };
 
 /// While backups are being uploaded, the configuration follows them this often. Otherwise it is saved daily.
 const SAVE_PERIOD_MS: u64 = 3_600_000;
+/// The longest that an upload waits for the other backups of its cohort, unless a quarter of the remote's window is less.
+const GATHER_MS_MAX: u64 = 2 * 3_600_000;
 
 /// The job of a task that is due.
 #[derive(Debug)]
@@ -31,6 +33,10 @@ pub struct Next {
     pub window_ms: u64,
     /// The most jobs at a time: of its schedule, to its remote, or drills on its node.
     pub parallel: u32,
+    /// Set for a schedule's backup, and for an upload that may be part of a batch.
+    pub cohort: Option<Cohort>,
+    /// Whether an upload can afford to wait for the other backups of its cohort.
+    pub may_wait: bool,
 }
 
 #[derive(Debug)]
@@ -53,6 +59,8 @@ struct Survey<'a> {
     now_ms: u64,
     /// The generations of each owner, from the oldest.
     generations: BTreeMap<Uuid, Vec<&'a Export>>,
+    /// The number of instances in each schedule.
+    sizes: BTreeMap<&'a ScheduleName, usize>,
 }
 
 /// Lists the backups of all schedules.
@@ -103,7 +111,13 @@ impl<'a> Survey<'a> {
             }
         }
         generations.values_mut().for_each(|all| sort_by_age(all));
-        Survey { cluster, now_ms, generations }
+        let sizes =
+            cluster.backup_schedules.iter().map(|(name, it)| (name, it.selected(cluster).count())).collect();
+        Survey { cluster, now_ms, generations, sizes }
+    }
+
+    fn cohort(&self, schedule: &ScheduleName, owner: Uuid) -> Cohort {
+        Cohort::of(schedule, self.sizes.get(schedule).copied().unwrap_or(0), owner)
     }
 
     fn generations_of(&self, owner: Uuid) -> &[&'a Export] {
@@ -170,6 +184,8 @@ impl<'a> Survey<'a> {
                 primary: Some(instance.primary.clone()),
                 window_ms: schedule.window_ms,
                 parallel: schedule.parallel,
+                cohort: Some(self.cohort(name, instance.uuid)),
+                may_wait: false,
             }
         })
     }
@@ -193,7 +209,15 @@ impl<'a> Survey<'a> {
         }
         let task = |kind, last_ms, due_ms, op: Op| {
             let window_ms = remote.window_ms.max(DAY_MS);
-            let next = || Next { op, node: remote.node.clone(), primary: None, window_ms, parallel: 1 };
+            let next = || Next {
+                op,
+                node: remote.node.clone(),
+                primary: None,
+                window_ms,
+                parallel: 1,
+                cohort: None,
+                may_wait: false,
+            };
             self.due(self.task(TaskKey::new(kind, &remote.name, None), None, last_ms), due_ms, next)
         };
         let is_behind =
@@ -253,6 +277,12 @@ impl<'a> Survey<'a> {
         if let (Some(schedule), Some(last_ms)) = (schedule, last_ms) {
             due_ms = due_ms.min(schedule.next_ms(last_ms.max(schedule.since_ms)));
         }
+        // An upload to a damaged remote runs alone, because it reads its result back.
+        let is_sound = remote.state.damage.is_none();
+        let cohort = newest.generation.as_ref().and_then(|it| it.schedule.as_ref()).filter(|_| is_sound);
+        let age_ms = self.now_ms.abs_diff(oldest.created_ms);
+        let may_wait =
+            age_ms < GATHER_MS_MAX.min(remote.window_ms / 4) && self.now_ms - due_ms < remote.window_ms / 2;
         Some(self.due(task, due_ms, || {
             Next {
                 op: BackupUpload {
@@ -264,6 +294,8 @@ impl<'a> Survey<'a> {
                 primary: None,
                 window_ms: remote.window_ms,
                 parallel: remote.parallel,
+                cohort: cohort.map(|schedule| self.cohort(schedule, owner)),
+                may_wait,
             }
         }))
     }
@@ -322,6 +354,8 @@ impl<'a> Survey<'a> {
                 primary: None,
                 window_ms: drills.every_ms.max(schedule.window_ms),
                 parallel: 1,
+                cohort: None,
+                may_wait: false,
             }
         })
     }

@@ -8,7 +8,7 @@ use crate::{
     backup_state::State,
     hooks::{DRILL_DIRECTORY, Env},
     names::{GenerationName, NodeName, RemoteName},
-    offsite::{Label, RemoteAccess, TakeOver, Upload},
+    offsite::{Batch, Label, RemoteAccess, TakeOver, Upload},
     retention::Retention,
 };
 
@@ -33,6 +33,9 @@ pub enum RemoteTask {
         /// Set while the remote is damaged. The upload then relies on no earlier one, and reads its result back.
         #[serde(default)]
         verifies: bool,
+        /// The uploads with which it shares its runs of restic.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        batch: Option<Batch>,
     },
     /// Uploads the archive of [`OffsiteCall::SendConfiguration`].
     SaveConfiguration {
@@ -73,8 +76,8 @@ impl RemoteTask {
     pub(super) fn needs_protocol_5(&self) -> bool {
         match self {
             RemoteTask::Open { uploads, .. } => !uploads.is_empty(),
-            RemoteTask::Upload { label, verifies, .. } => {
-                *verifies || label.claim.is_some() || label.state != State::Sound
+            RemoteTask::Upload { label, verifies, batch, .. } => {
+                *verifies || batch.is_some() || label.claim.is_some() || label.state != State::Sound
             }
             RemoteTask::SaveConfiguration { label } => label.claim.is_some(),
             RemoteTask::TakeOver { .. } | RemoteTask::Check { .. } | RemoteTask::Prune { .. } => true,

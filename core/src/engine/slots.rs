@@ -59,6 +59,8 @@ impl Engine {
         match job.op.row().object {
             // It mostly waits for a lease to expire. The master limits how many it submits.
             ObjectKind::Instance if job.op.is_recovery() => Slot::Free,
+            // The master limits its batches, and their uploads wait for each other.
+            ObjectKind::Instance if job.op.batch().is_some() => Slot::Free,
             ObjectKind::Instance if job.is_short_repair() => Slot::Repair,
             ObjectKind::Instance => self.node_of(locks).map_or(Slot::Any, Slot::Node),
             ObjectKind::Node | ObjectKind::Cluster | ObjectKind::Group | ObjectKind::Network

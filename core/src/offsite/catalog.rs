@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use uuid::Uuid;
 
-use super::{Claim, Kind, Label, SnapshotId, claim};
+use super::{Claim, Kind, Label, SharedTags, SnapshotId, claim};
 use crate::{hooks::timestamp, text::counted};
 
 /// A complete backup.
@@ -22,6 +22,8 @@ pub struct RemoteBackup {
     pub is_superseded: bool,
     /// Its sequence number, which [`RemoteBackup::sort`] sets.
     pub sequence: u64,
+    /// Whether its instance was in this cluster, and is no longer. Only the master's list for clients sets it.
+    pub is_removed: bool,
 }
 
 impl RemoteBackup {
@@ -55,6 +57,17 @@ pub struct Listing {
     pub unreadable: u64,
     /// The newest claim among those of the listed backups' clusters.
     pub claim: Option<Uuid>,
+    /// The token of the next page; empty on the last.
+    pub next_page: String,
+}
+
+/// A request for a part of a listing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Page {
+    /// The most backups in it.
+    pub size: u32,
+    /// Empty for the first page.
+    pub token: String,
 }
 
 /// The part of a catalog to list.
@@ -66,6 +79,8 @@ pub struct Selection {
     pub follows_owners: bool,
     /// Only the newest backup of each owner.
     pub newest_only: bool,
+    /// `None` for the whole listing.
+    pub page: Option<Page>,
 }
 
 impl Selection {
@@ -94,6 +109,10 @@ pub struct Catalog {
     /// In the order of their upload.
     pub(super) data: Vec<(SnapshotId, Label)>,
     pub(super) claims: Vec<Claim>,
+    /// The `backup` tags of each shared snapshot. The lists above have an entry for each of its members.
+    pub(super) shared: BTreeMap<SnapshotId, Vec<String>>,
+    /// The snapshot of data that has been rewritten, by the record of its copy.
+    pub(super) replaces: BTreeMap<SnapshotId, SnapshotId>,
     /// The tags of the snapshots of another format, which are left alone.
     unknown: Vec<Vec<String>>,
     /// Every snapshot that restic has read, including those of other programs.
@@ -119,9 +138,23 @@ impl Catalog {
             serde_json::from_str::<Option<Vec<_>>>(json)?.unwrap_or_default()
         {
             catalog.read.insert(id.clone());
+            let original = original.unwrap_or_else(|| id.clone());
+            if let Some(SharedTags { data, replaces, members }) = SharedTags::parse(&tags) {
+                for label in members {
+                    if let Some(data) = &data {
+                        records.push((id.clone(), label, data.clone()));
+                    } else {
+                        ids.insert((label.id, original.clone()), id.clone());
+                        catalog.data.push((id.clone(), label));
+                    }
+                }
+                catalog.replaces.extend(replaces.map(|old| (id.clone(), old)));
+                catalog.shared.insert(id, tags.into_iter().filter(|it| it.starts_with("backup=")).collect());
+                continue;
+            }
             match Label::parse(&tags) {
                 Some((Kind::Data, label)) => {
-                    ids.insert((label.id, original.unwrap_or_else(|| id.clone())), id.clone());
+                    ids.insert((label.id, original), id.clone());
                     catalog.data.push((id, label));
                 }
                 Some((Kind::Record(data), label)) => match Claim::parse(&label, &tags) {
@@ -144,11 +177,30 @@ impl Catalog {
             backup.is_superseded = claim::is_superseded(&catalog.claims, &backup.label);
         }
         RemoteBackup::sort(&mut catalog.backups);
+        catalog.drop_deleted_members();
         Ok(catalog)
     }
 
+    /// Drops the members of shared data that its record does not list. They are deleted backups, not unfinished uploads.
+    fn drop_deleted_members(&mut self) {
+        let mut recorded = BTreeMap::<_, BTreeSet<Uuid>>::new();
+        for backup in &self.backups {
+            if let Some(data) = backup.data.as_ref().filter(|id| self.shared.contains_key(*id)) {
+                recorded.entry(data).or_default().insert(backup.label.id);
+            }
+        }
+        self.data.retain(|(id, label)| recorded.get(id).is_none_or(|ids| ids.contains(&label.id)));
+    }
+
     fn add(&mut self, label: Label, snapshot: SnapshotId, data: Option<SnapshotId>) {
-        self.backups.push(RemoteBackup { label, snapshot, data, is_superseded: false, sequence: 0 });
+        self.backups.push(RemoteBackup {
+            label,
+            snapshot,
+            data,
+            is_superseded: false,
+            sequence: 0,
+            is_removed: false,
+        });
     }
 
     /// Returns those of a repository's snapshot files that this list lacks.
@@ -163,8 +215,7 @@ impl Catalog {
 
     /// Returns the snapshot whose segments an upload need not read: its own checkpoint, or else the instance's last one.
     pub fn parent(&self, new: &Label) -> Option<&SnapshotId> {
-        let own = self.data.iter().filter(|(_, it)| it.owner == new.owner);
-        own.max_by_key(|(_, it)| it.id == new.id).map(|(id, _)| id)
+        self.parents(new).first().copied()
     }
 
     /// Returns the newest configuration of the cluster with this name or UUID.
@@ -236,6 +287,7 @@ impl Catalog {
             unknown: count(self.unknown.iter().filter(is_meant).count()),
             unreadable: count(unreadable),
             claim: newest_claim.map(|it| it.id),
+            next_page: String::new(),
         }
     }
 }

@@ -34,6 +34,9 @@ pub struct Segments {
     pub count: u64,
     /// The digest of their names, one on each line, in ascending order.
     pub sha256: String,
+    /// The instance whose directory has them, in a shared snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Uuid>,
 }
 
 /// The content of a snapshot.
@@ -96,12 +99,17 @@ impl Label {
 
     /// Returns the value for restic's `--tag`.
     pub fn tags(&self, kind: &Kind) -> String {
-        let Label { cluster, id, owner, name, project, generation, created_ms, size_mib, .. } = self;
         let kind = match kind {
             Kind::Data => "data".to_owned(),
             Kind::Record(data) => format!("record,data={}", data.0),
             Kind::Configuration => "configuration".to_owned(),
         };
+        format!("muster=1,kind={kind},{}", self.fields())
+    }
+
+    /// Returns its own fields as `KEY=VALUE`, separated by commas.
+    pub(super) fn fields(&self) -> String {
+        let Label { cluster, id, owner, name, project, generation, created_ms, size_mib, .. } = self;
         let optional = [
             project.map(|uuid| format!(",project={uuid}")),
             self.project_name.as_ref().map(|name| format!(",project_name={name}")),
@@ -111,7 +119,7 @@ impl Label {
         ];
         let optional = String::from_iter(optional.into_iter().flatten());
         format!(
-            "muster=1,kind={kind},name={name},generation={generation},id={id},owner={owner},cluster={cluster},\
+            "name={name},generation={generation},id={id},owner={owner},cluster={cluster},\
              created_ms={created_ms},size_mib={size_mib}{optional}"
         )
     }
@@ -125,7 +133,12 @@ impl Label {
             ("1", "configuration") => Kind::Configuration,
             _ => return None,
         };
-        let label = Label {
+        Some((kind, Label::parse_fields(tags)?))
+    }
+
+    pub(super) fn parse_fields(tags: &[String]) -> Option<Label> {
+        let value = |name: &str| tags.iter().find_map(|tag| tag.strip_prefix(name)?.strip_prefix('='));
+        Some(Label {
             cluster: value("cluster")?.parse().ok()?,
             id: value("id")?.parse().ok()?,
             owner: value("owner")?.parse().ok()?,
@@ -138,7 +151,6 @@ impl Label {
             claim: value("claim").map(str::parse).transpose().ok()?,
             state: value("state").map_or(Some(State::Sound), State::parse)?,
             project_name: value("project_name").and_then(|it| ProjectName::parse(it).ok()),
-        };
-        Some((kind, label))
+        })
     }
 }

@@ -1,11 +1,13 @@
 //! Off-site backups in restic repositories, and restore drills. `docs/reference/backup-format.md` describes the snapshots.
 
+mod batch;
 mod catalog;
 mod change;
 mod claim;
 mod label;
 mod location;
 mod secrets;
+mod shared;
 mod state;
 mod task;
 #[cfg(test)]
@@ -13,12 +15,14 @@ mod tests;
 mod writing;
 
 pub use self::{
-    catalog::{Catalog, Listing, RemoteBackup, Selection},
+    batch::{BATCH_MAX, Batch, Candidate, Cohort, PlannedSnapshot},
+    catalog::{Catalog, Listing, Page, RemoteBackup, Selection},
     change::OffsiteChange,
     claim::Claim,
     label::{Kind, Label, Segments, SnapshotId},
     location::{Backend, Location},
     secrets::Secrets,
+    shared::{Reduction, Rewrite, SharedRecord, SharedTags},
     state::{BackupHistory, Damage, Offsite, Proof, Remote, RemoteAccess, RemoteState, Upload, UploadHead},
     task::{Failure, TaskKey, TaskKind},
     writing::{LOST, REMOTE_DAMAGED, SUPERSEDED, TakeOver},

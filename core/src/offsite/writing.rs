@@ -175,15 +175,20 @@ impl Catalog {
         expired
     }
 
-    /// Lists the snapshots with these labels: the records, and then the data, which must be deleted in this order.
-    pub fn snapshots(&self, is_meant: impl Fn(&Label) -> bool) -> [BTreeSet<&SnapshotId>; 2] {
-        let complete = self.backups.iter().filter(|it| is_meant(&it.label)).map(|it| &it.snapshot);
-        let [broken, data] =
-            [&self.broken, &self.data].map(|all| all.iter().filter(|it| is_meant(&it.1)).map(|it| &it.0));
-        [complete.chain(broken).collect(), data.collect()]
+    /// Whether any snapshot belongs to a backup.
+    pub fn knows(&self, id: Uuid) -> bool {
+        let parts = self.broken.iter().chain(&self.data).map(|(_, label)| label);
+        self.backups.iter().map(|it| &it.label).chain(parts).any(|it| it.id == id)
     }
 
-    /// Lists a cluster's checkpoints from which no upload will continue.
+    /// Lists the snapshots that have only these labels: the records, and then the data, which must be deleted in this order.
+    pub fn snapshots(&self, is_meant: impl Fn(&Label) -> bool) -> [BTreeSet<&SnapshotId>; 2] {
+        let complete = self.backups.iter().map(|it| (&it.snapshot, &it.label));
+        let [broken, data] = [&self.broken, &self.data].map(|all| all.iter().map(|(id, it)| (id, it)));
+        [wholly(complete.chain(broken), &is_meant), wholly(data, &is_meant)]
+    }
+
+    /// Lists a cluster's checkpoints from which no upload will continue, and the snapshots that a prune has rewritten.
     pub fn abandoned(&self, cluster: Uuid, now_ms: u64) -> Vec<&SnapshotId> {
         let used = BTreeSet::from_iter(self.backups.iter().filter_map(|it| it.data.as_ref()));
         let newest = BTreeMap::from_iter(self.backups.iter().map(|it| (it.label.owner, it.sequence)));
@@ -191,7 +196,23 @@ impl Catalog {
             newest.get(&it.owner) >= Some(&it.raw_sequence())
                 || now_ms.saturating_sub(it.created_ms) > UNFINISHED_MS_MAX
         };
-        let unused = self.data.iter().filter(|(id, it)| it.cluster == cluster && !used.contains(id));
-        unused.filter(|(_, it)| is_over(it)).map(|(id, _)| id).collect()
+        let unused = self.data.iter().filter(|(id, _)| !used.contains(id)).map(|(id, it)| (id, it));
+        let replaced =
+            BTreeSet::from_iter(self.backups.iter().filter_map(|it| self.replaces.get(&it.snapshot)));
+        let own = wholly(unused.clone(), |it| it.cluster == cluster);
+        let over = wholly(unused, is_over);
+        own.into_iter().filter(|id| over.contains(id) || replaced.contains(id)).collect()
     }
+}
+
+/// Returns the snapshots all of whose members meet a condition.
+fn wholly<'a>(
+    members: impl Iterator<Item = (&'a SnapshotId, &'a Label)>,
+    condition: impl Fn(&Label) -> bool,
+) -> BTreeSet<&'a SnapshotId> {
+    let mut verdicts = BTreeMap::new();
+    for (id, label) in members {
+        *verdicts.entry(id).or_insert(true) &= condition(label);
+    }
+    verdicts.into_iter().filter_map(|(id, is_met)| is_met.then_some(id)).collect()
 }

@@ -10,6 +10,7 @@ use super::{CallError, NodeClient, link::Link};
 const PROTOCOL: u32 = 4;
 /// An older node does not tell which backups a take-over has superseded.
 const LINEAGE_PROTOCOL: u32 = 5;
+const SHARING_PROTOCOL: u32 = 5;
 /// A client waits for 60 s.
 const LIMIT: Duration = Duration::from_secs(50);
 
@@ -21,6 +22,11 @@ impl NodeClient {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether it is connected, and of a release that writes and reads shared snapshots.
+    pub(crate) fn shares_snapshots(&self) -> bool {
+        self.up().is_some_and(|link| link.info.protocol >= SHARING_PROTOCOL)
     }
 
     pub(crate) async fn query_remote(

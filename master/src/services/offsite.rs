@@ -1,6 +1,6 @@
 //! The service for remotes and the state of uploads and drills.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use muster_core::{offsite::Selection, ops::NeededRelease};
 use muster_host::wall_clock_ms;
@@ -46,14 +46,21 @@ impl OffsiteService for Offsite {
         &self,
         request: Request<v1::ListRemoteBackupsRequest>,
     ) -> Result<Response<v1::RemoteBackups>, Status> {
-        let (cluster, (name, instance)) =
+        let (cluster, (name, instance, page)) =
             (self.0.handle.cluster()?, wire::read_listing(request.into_inner())?);
         let remote = cluster.offsite.remote(&name).map_err(|why| Status::not_found(why.message))?;
         let selection = instance.map_or_else(Selection::default, |typed| {
             let name = typed.meant(&cluster.instances).unwrap_or(&typed);
             Selection::named(name.as_str(), cluster.instances.get(name).map(|it| it.uuid))
         });
-        Ok(Response::new(wire::write_backups(offsite::list(&self.0, remote, &remote.node, selection).await?)))
+        let mut listing =
+            offsite::list(&self.0, remote, &remote.node, Selection { page, ..selection }).await?;
+        let present = BTreeSet::from_iter(cluster.instances.values().map(|it| it.uuid).chain([cluster.uuid]));
+        for backup in &mut listing.backups {
+            backup.is_removed =
+                backup.label.cluster == cluster.uuid && !present.contains(&backup.label.owner);
+        }
+        Ok(Response::new(wire::write_backups(listing)))
     }
 
     async fn store_remote_secrets(

@@ -200,6 +200,11 @@ impl Chain {
         Ok(())
     }
 
+    /// Frees the files and buffers that [`Chain::read_chunk`] does not need.
+    pub(super) fn close_checksums(&mut self) {
+        self.sums.clear();
+    }
+
     pub(super) fn evict(&self) {
         self.layers.iter().for_each(|layer| page_cache::evict_all(&layer.file));
     }

@@ -9,7 +9,7 @@ use super::{
     directory::Directory,
     external::{self, Plain},
     generations,
-    offsite::download,
+    offsite::{download, segments::Stored},
     sums::CHECKSUM_BYTES,
 };
 use crate::{
@@ -116,13 +116,19 @@ impl Reader {
                 Ok(Reader { length, ..Reader::of_file(file, bytes) })
             }
             BackupImage::Remote { remote, snapshot, index, segments, .. } => {
-                let disk = (snapshot.clone(), *index);
-                let (workspace, remote, segments) = (node.restic.clone(), remote.clone(), segments.clone());
-                let data_bytes = Some(download::data_bytes(&segments, length));
-                let read: ReadFn = Box::new(move |_, sink| {
-                    download::read(&workspace, &remote, disk, length, &segments, sink)
-                });
-                Ok(Reader { length, data_bytes, stamp: None, read })
+                let stored = Stored {
+                    snapshot: snapshot.clone(),
+                    index: *index,
+                    bytes: length,
+                    segments: segments.clone(),
+                };
+                let (workspace, remote) = (node.restic.clone(), remote.clone());
+                let data_bytes = Some(download::data_bytes(segments, length));
+                // The names of the segments define their content.
+                let stamp = Some(segments.sha256.clone());
+                let read: ReadFn =
+                    Box::new(move |from, sink| download::read(&workspace, &remote, &stored, from, sink));
+                Ok(Reader { length, data_bytes, stamp, read })
             }
             BackupImage::Baseline { .. } => Err(BackupError::Refused("a baseline cannot be read".to_owned())),
         }

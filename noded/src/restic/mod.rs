@@ -5,5 +5,5 @@ mod workspace;
 
 pub(crate) use self::{
     messages::{Cause, Messages},
-    workspace::{DISKS, Workspace},
+    workspace::{DISKS, Workspace, detach},
 };

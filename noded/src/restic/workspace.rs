@@ -48,8 +48,11 @@ impl Workspace {
     pub(crate) fn evict(&self, snapshot: &SnapshotId) -> Result<(), FileError> {
         let id = snapshot.as_str();
         for repository in fs::read_dir(&self.cache).into_iter().flatten().flatten() {
-            if repository.path().is_dir() {
-                remove_file(&repository.path().join("snapshots").join(&id[..2]).join(id))?;
+            let files = fs::read_dir(repository.path().join("snapshots").join(&id[..2]));
+            for file in files.into_iter().flatten().flatten() {
+                if file.file_name().to_string_lossy().starts_with(id) {
+                    remove_file(&file.path())?;
+                }
             }
         }
         Ok(())
@@ -78,8 +81,8 @@ impl Workspace {
     }
 }
 
-/// Removes the mount that a dead daemon may have left in a directory.
-fn detach(directory: &Path) {
+/// Removes the mount that a dead daemon or restic may have left in a directory.
+pub(crate) fn detach(directory: &Path) {
     let path = directory.join(DISKS);
     if unmount(&path, UnmountFlags::DETACH) == Err(rustix::io::Errno::PERM) {
         let words = ["fusermount3", "-uz", &path.to_string_lossy()];

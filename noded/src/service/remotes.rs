@@ -8,7 +8,13 @@ use tonic::Status;
 
 use super::task_status;
 use crate::{
-    backup::{BackupError, offsite::queries},
+    backup::{
+        BackupError,
+        offsite::{
+            pages::{self, BACKUPS_MAX},
+            queries,
+        },
+    },
     cancel::Cancel,
     copying::endpoint::image_status,
     restic::Workspace,
@@ -18,14 +24,19 @@ use crate::{
 static QUERIES: Semaphore = Semaphore::const_new(4);
 /// A query outlives its request for so long. It fills the caches, from which a repeated request is answered.
 const QUERY_LIMIT: Duration = Duration::from_secs(600);
-/// So many fit into a message.
-const BACKUPS_MAX: usize = 10_000;
 
 pub(super) async fn query(
     workspace: Arc<Workspace>,
     request: v1::QueryRemoteRequest,
 ) -> Result<v1::QueryRemoteResponse, Status> {
     let (remote, selection, record) = offsite::read_query(request)?;
+    if let Some(page) = selection.page.as_ref().filter(|it| !it.token.is_empty()) {
+        let listing = pages::next(&remote, page).map_err(|error| image_status(&error))?;
+        return Ok(v1::QueryRemoteResponse {
+            list: Some(offsite::write_backups(listing)),
+            record: String::new(),
+        });
+    }
     let answer = move |cancel: &Cancel| {
         if let Some(snapshot) = record {
             return Ok(v1::QueryRemoteResponse {
@@ -33,6 +44,15 @@ pub(super) async fn query(
                 record: queries::record(&workspace, &remote, snapshot, cancel)?,
             });
         }
+        if let Some(page) = &selection.page {
+            let listing =
+                pages::first(queries::list(&workspace, &remote, &selection, cancel)?, &remote, page);
+            return Ok(v1::QueryRemoteResponse {
+                list: Some(offsite::write_backups(listing)),
+                record: String::new(),
+            });
+        }
+        // A master of release 0.3.0 asks for no pages.
         let listing = queries::list(&workspace, &remote, &selection, cancel)?;
         if listing.backups.len() > BACKUPS_MAX {
             return Err(BackupError::Refused(format!(

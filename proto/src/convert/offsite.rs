@@ -6,30 +6,31 @@ use muster_core::{
     model::backup::Retention,
     names::{InstanceName, RemoteName},
     offsite::{
-        Label, Listing, Remote, RemoteAccess, RemoteBackup, Secrets, Segments, Selection, SnapshotId,
-        TakeOver, Upload,
+        Batch, Label, Listing, Page, Remote, RemoteAccess, RemoteBackup, Secrets, Segments, Selection,
+        SnapshotId, TakeOver, Upload,
     },
-    ops::{BackupChoice, RemoteSettings},
+    ops::{BackupChoice, BackupUpload, RemoteSettings},
 };
 
 use super::{
     WireError,
-    message::{Field, structs, variants},
+    message::{Field, Message, structs, variants},
 };
 use crate::v1;
 
 structs! {
     BackupChoice = BackupChoice { remote, node, generation, id; source }
+    Batch = UploadBatch { id, size }
     Label = BackupLabel { cluster, id, owner, name, project, generation, created_ms, size_mib, sequence, claim, state, project_name }
     RemoteAccess = RemoteAccess { name, location, bandwidth, secrets_id, secrets }
-    RemoteBackup = RemoteBackup { label, snapshot, data, is_superseded; sequence }
+    RemoteBackup = RemoteBackup { label, snapshot, data, is_superseded, is_removed; sequence }
     RemoteSettings = RemoteSettings {
         location, secrets_id, node, keep_last, keep_daily, keep_weekly, keep_monthly, bandwidth, parallel, window_ms,
         append_only, read_only
     }
     Retention = Retention { last, daily, weekly, monthly }
     Secrets = RemoteSecrets { key, access_key_id, secret_access_key, region, ca, ssh_key, known_hosts }
-    Segments = Segments { count, sha256 }
+    Segments = Segments { count, sha256, owner }
     TakeOver = RemoteTakeOver { cluster, claim, is_reversal, last_claim, restored as list, now_ms }
     Upload = RecordedUpload { owner, generation, created_ms, sequence }
 }
@@ -38,7 +39,7 @@ variants! {
     RemoteTask, task: remote_task::Task;
     Open { creates, uploads as list }
     TakeOver { request }
-    Upload { directory, name, label, verifies }
+    Upload { directory, name, label, verifies, batch as batch }
     SaveConfiguration { label }
     Check { reads_data, uploads as list, accepts_loss }
     Prune { cluster, retention, forget, now_ms, claim, uploads as list }
@@ -57,6 +58,49 @@ mod list {
 
     pub(super) fn write<W, T: Field<Wire = Option<W>>>(items: Vec<T>) -> Vec<W> {
         items.into_iter().filter_map(Field::write).collect()
+    }
+}
+
+mod batch {
+    use super::{Batch, Field, WireError, v1};
+
+    pub(super) fn read(
+        field: &'static str,
+        wire: Option<v1::UploadBatch>,
+    ) -> Result<Option<Batch>, WireError> {
+        wire.map(|it| Batch::read(field, Some(it))).transpose()
+    }
+
+    pub(super) fn write(batch: Option<Batch>) -> Option<v1::UploadBatch> {
+        batch.and_then(Field::write)
+    }
+}
+
+/// A client cannot put an upload into a batch.
+impl Message for BackupUpload {
+    type Wire = v1::BackupUpload;
+
+    fn read(wire: v1::BackupUpload) -> Result<Self, WireError> {
+        let v1::BackupUpload { instance, remote, node, generation, id } = wire;
+        Ok(BackupUpload {
+            instance: Field::read("instance", instance)?,
+            remote: Field::read("remote", remote)?,
+            node: Field::read("node", node)?,
+            generation,
+            id: Field::read("id", id)?,
+            batch: None,
+        })
+    }
+
+    fn write(self) -> v1::BackupUpload {
+        let BackupUpload { instance, remote, node, generation, id, batch: _ } = self;
+        v1::BackupUpload {
+            instance: instance.write(),
+            remote: remote.write(),
+            node: node.write(),
+            generation,
+            id: id.write(),
+        }
     }
 }
 
@@ -91,10 +135,18 @@ pub fn remote_name(text: String) -> Result<RemoteName, WireError> {
     Field::read("remote", text)
 }
 
+fn read_page(size: u32, token: String) -> Option<Page> {
+    (size > 0).then_some(Page { size, token })
+}
+
 pub fn read_listing(
     wire: v1::ListRemoteBackupsRequest,
-) -> Result<(RemoteName, Option<InstanceName>), WireError> {
-    Ok((remote_name(wire.remote)?, Field::read("instance", wire.instance)?))
+) -> Result<(RemoteName, Option<InstanceName>, Option<Page>), WireError> {
+    Ok((
+        remote_name(wire.remote)?,
+        Field::read("instance", wire.instance)?,
+        read_page(wire.page_size, wire.page_token),
+    ))
 }
 
 pub fn write_secrets(remote: &RemoteName, secrets: Secrets) -> v1::StoreRemoteSecretsRequest {
@@ -110,7 +162,8 @@ pub fn write_query(
     selection: Selection,
     record: Option<SnapshotId>,
 ) -> v1::QueryRemoteRequest {
-    let Selection { tags, follows_owners, newest_only } = selection;
+    let Selection { tags, follows_owners, newest_only, page } = selection;
+    let (page_size, page_token) = page.map(|it| (it.size, it.token)).unwrap_or_default();
     v1::QueryRemoteRequest {
         context: None,
         remote: remote.write(),
@@ -118,14 +171,20 @@ pub fn write_query(
         follows_owners,
         newest_only,
         record: record.write(),
+        page_size,
+        page_token,
     }
 }
 
 pub fn read_query(
     wire: v1::QueryRemoteRequest,
 ) -> Result<(RemoteAccess, Selection, Option<SnapshotId>), WireError> {
-    let selection =
-        Selection { tags: wire.tags, follows_owners: wire.follows_owners, newest_only: wire.newest_only };
+    let selection = Selection {
+        tags: wire.tags,
+        follows_owners: wire.follows_owners,
+        newest_only: wire.newest_only,
+        page: read_page(wire.page_size, wire.page_token),
+    };
     Ok((Field::read("remote", wire.remote)?, selection, Field::read("record", wire.record)?))
 }
 
@@ -137,6 +196,7 @@ pub fn write_backups(listing: Listing) -> v1::RemoteBackups {
         unknown: listing.unknown,
         unreadable: listing.unreadable,
         claim: listing.claim.write(),
+        next_page_token: listing.next_page,
     }
 }
 
@@ -151,6 +211,7 @@ pub fn read_backups(wire: v1::RemoteBackups) -> Result<Listing, WireError> {
         unknown: wire.unknown,
         unreadable: wire.unreadable,
         claim: Field::read("claim", wire.claim)?,
+        next_page: wire.next_page_token,
     })
 }
 

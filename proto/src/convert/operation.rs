@@ -167,7 +167,6 @@ macro_rules! operations {
 operations! {
     BackupDrill { instance, backup, node, pool, timeout_ms, placement }
     BackupRemove { instance, node, generation, all, uuid }
-    BackupUpload { instance, remote, node, generation, id }
     BackupVerify { instance, node, generation }
     CertificatesRenew { nodes, new_ca }
     ClientCertificateRevoke { name }
@@ -245,7 +244,7 @@ operations! {
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
         BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile,
-        InstanceApply, InstanceRestore, NetworkApply, SiteRestore
+        InstanceApply, InstanceRestore, NetworkApply, SiteRestore, BackupUpload
 }
 
 #[cfg(test)]

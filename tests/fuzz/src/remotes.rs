@@ -2,7 +2,10 @@
 
 use muster_core::{
     model::backup::{Record, Retention, manifest},
-    offsite::{Backend, Catalog, Kind, Label, Location, Secrets, Segments, Selection, TakeOver},
+    offsite::{
+        Backend, Candidate, Catalog, Kind, Label, Location, Reduction, Secrets, Segments, Selection,
+        SharedRecord, SharedTags, TakeOver,
+    },
     ops::examples,
 };
 use muster_host::hex_of;
@@ -18,7 +21,7 @@ fn segment_name() -> String {
 }
 
 fn segments() -> Segments {
-    Segments { count: 1, sha256: hex_of(&Sha256::digest(segment_name() + "\n")) }
+    Segments { count: 1, sha256: hex_of(&Sha256::digest(segment_name() + "\n")), owner: None }
 }
 
 /// Returns whether an archive was accepted, which it may be only with the right data.
@@ -28,6 +31,40 @@ fn unpack(archive: &[u8]) -> bool {
         unpack_segments(archive, 512, &segments(), &mut |offset, data| found.push((offset, data.to_vec())));
     assert!(!is_accepted || found == [(0, DISK.to_vec())], "wrong data was restored");
     is_accepted
+}
+
+/// Deleting some backups spares the snapshots of the others, and a batch uploads each of its generations once.
+fn check_sharing(catalog: &Catalog) {
+    let is_meant = |label: &Label| label.id.is_nil();
+    let [records, _] = catalog.snapshots(is_meant);
+    assert!(catalog.backups.iter().all(|it| is_meant(&it.label) || !records.contains(&it.snapshot)));
+    for reduction in catalog.reductions(is_meant) {
+        let (Reduction::Untag(record, _) | Reduction::Forget(record)) = reduction;
+        assert!(!records.contains(record));
+    }
+    assert!(catalog.rewrites(Uuid::nil()).iter().all(|it| !it.members.is_empty()));
+    let candidates = catalog.backups.iter().map(|it| Candidate {
+        label: &it.label,
+        data_bytes: 100 << 30,
+        record_bytes: 1,
+    });
+    let planned = catalog.plan_snapshots(&Vec::from_iter(candidates));
+    let mut members = Vec::from_iter(planned.into_iter().flat_map(|it| it.members));
+    members.sort_unstable();
+    assert!(members.into_iter().eq(0..catalog.backups.len()));
+}
+
+/// Returns a shared record, and a list with a shared snapshot, its record, and the record of its rewritten copy.
+fn shared_seeds(label: &Label) -> [String; 2] {
+    let members = [label.clone(), Label { id: Uuid::max(), owner: Uuid::max(), ..label.clone() }];
+    let id = |number: u8| format!("{number:08}").try_into().ok();
+    let snapshots = [(None, None, 2), (id(0), None, 2), (None, None, 1), (id(2), id(0), 1), (id(0), None, 1)];
+    let listed = snapshots.into_iter().zip(0..).map(|((data, replaces, count), number)| {
+        let tags = SharedTags { data, replaces, members: members[..count].to_vec() }.write().join(",");
+        json!({ "id": id(number), "tags": Vec::from_iter(tags.split(',')) })
+    });
+    let record = SharedRecord::write([(label.id, r#"{"version":1}"#)]).expect("it is JSON");
+    [record, json!(Vec::from_iter(listed)).to_string()]
 }
 
 pub(crate) fn read(data: &[u8]) {
@@ -41,6 +78,10 @@ pub(crate) fn read(data: &[u8]) {
     if let Ok((export, segments)) = Record::parse(&text, &crate::EXAMPLES[0].0.master, "/remote") {
         assert_eq!(export.disks.len(), segments.len());
     }
+    if let Some(Ok(member)) = SharedRecord::parse(&text).map(|it| it.member(Uuid::nil())) {
+        let again = SharedRecord::write([(Uuid::nil(), member.as_str())]).expect("a member is JSON");
+        assert!(SharedRecord::parse(&again).is_some_and(|it| it.member(Uuid::nil()).is_ok()));
+    }
     if let Ok(catalog) = Catalog::parse(&text) {
         let expired =
             catalog.expired(Uuid::nil(), Retention { last: 1, daily: 1, weekly: 1, monthly: 1 }, &[]);
@@ -48,6 +89,7 @@ pub(crate) fn read(data: &[u8]) {
         assert!(expired.len() < catalog.backups.len().max(1));
         let abandoned = catalog.abandoned(Uuid::nil(), u64::MAX);
         assert!(catalog.backups.iter().flat_map(|it| &it.data).all(|it| !abandoned.contains(&it)));
+        check_sharing(&catalog);
     }
     unpack(data);
 }
@@ -105,6 +147,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         .map(str::to_owned)
         .into_iter()
         .chain(records)
+        .chain(shared_seeds(&label))
         .chain([json!(Vec::from_iter(listed)).to_string()]);
     texts.map(String::into_bytes).chain([archive()]).collect()
 }

@@ -68,8 +68,11 @@ impl Repository {
 
     fn add_backup(&mut self, label: &Label, generation: &StoredGeneration) {
         let data = self.add(label.tags(&Kind::Data), generation.content, String::new());
-        let record =
-            Record::write(&generation.manifest, vec![Segments { count: 0, sha256: String::new() }]).unwrap();
+        let record = Record::write(
+            &generation.manifest,
+            vec![Segments { count: 0, sha256: String::new(), owner: None }],
+        )
+        .unwrap();
         self.add(label.tags(&Kind::Record(data)), 0, record);
     }
 
@@ -276,7 +279,7 @@ impl Simulated {
                 self.repository.add(catalog.claim_for(request).unwrap().tags().join(","), 0, String::new());
                 output.highest_sequence = catalog.highest_sequence(request.cluster);
             }
-            RemoteTask::Upload { directory, name, label, verifies } => {
+            RemoteTask::Upload { directory, name, label, verifies, .. } => {
                 catalog.require_writer(label.cluster, label.claim)?;
                 if *verifies || !catalog.has(label.id) {
                     self.repository.add_backup(label, &self.sites[site].read_generation(*directory, name)?);

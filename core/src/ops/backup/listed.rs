@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     catalogue::{Catalogue, Purpose, Request},
     model::{Cluster, backup::Record},
-    offsite::{Listing, Remote, RemoteBackup, Upload},
+    offsite::{Listing, Remote, RemoteBackup, SharedRecord, Upload},
     ops::{ImportSource, Refusal},
 };
 
@@ -76,7 +76,12 @@ impl ImportSource {
         record: &str,
         remote: &Remote,
     ) -> Result<(), String> {
-        let (mut export, segments) = Record::parse(record, &self.node, remote.location.as_str())?;
+        let member = SharedRecord::parse(record).map(|it| it.member(backup.label.id)).transpose()?;
+        let (mut export, mut segments) =
+            Record::parse(member.as_deref().unwrap_or(record), &self.node, remote.location.as_str())?;
+        for disk in &mut segments {
+            disk.owner = member.is_some().then_some(backup.label.owner);
+        }
         export.owner = Some(backup.label.owner);
         export.sequence = Some(backup.sequence);
         export.project = cluster.owner_of(&export).map(|it| it.project).or(backup.label.project_in(cluster));

@@ -17,7 +17,7 @@ use crate::{
         backup::{ExportChange, sequences},
     },
     names::{GenerationName, InstanceName, NodeName, RemoteName},
-    offsite::{Label, OffsiteChange},
+    offsite::{Batch, Label, OffsiteChange},
     ops::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
         SubmitContext,
@@ -34,12 +34,15 @@ pub struct BackupUpload {
     pub node: Option<NodeName>,
     pub generation: Option<u32>,
     pub id: Option<Uuid>,
+    /// Only the master's scheduler sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub batch: Option<Batch>,
 }
 
 impl BackupUpload {
     /// Returns the upload of an instance's newest generation.
     pub fn new(instance: InstanceName, remote: RemoteName) -> Self {
-        BackupUpload { instance, remote, node: None, generation: None, id: None }
+        BackupUpload { instance, remote, node: None, generation: None, id: None, batch: None }
     }
 
     /// Whether it names the owner of a generation by a name under which that instance has backups.
@@ -59,6 +62,25 @@ impl BackupUpload {
 }
 
 impl crate::ops::Op {
+    /// Returns its batch, if it is an upload that has one.
+    pub fn batch(&self) -> Option<Batch> {
+        let Self::BackupUpload(upload) = self else { return None };
+        upload.batch
+    }
+
+    /// Returns the generation that it names by its ID, if it is an upload.
+    pub fn uploaded_generation(&self) -> Option<Uuid> {
+        let Self::BackupUpload(upload) = self else { return None };
+        upload.id
+    }
+
+    /// Makes it part of a batch, if it is an upload.
+    pub fn join_batch(&mut self, batch: Batch) {
+        if let Self::BackupUpload(upload) = self {
+            upload.batch = Some(batch);
+        }
+    }
+
     /// Returns the generation that it uploads, if the master would repeat that upload after a failure.
     pub fn pending_upload<'a>(&self, cluster: &'a Cluster) -> Option<&'a Export> {
         let Self::BackupUpload(upload) = self else { return None };
@@ -142,6 +164,7 @@ impl Operation for BackupUpload {
             name: name.clone(),
             label: label.clone(),
             verifies: remote.state.damage.is_some(),
+            batch: self.batch,
         };
         let change = OffsiteChange::Uploaded {
             instance: label.owner,

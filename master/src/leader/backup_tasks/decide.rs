@@ -8,6 +8,9 @@ use muster_core::{
     names::NodeName,
     offsite::{TaskKey, TaskKind},
 };
+use uuid::Uuid;
+
+use super::batches::{Admission, Batches};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BackupStatus {
@@ -41,6 +44,7 @@ pub(super) struct TaskJob {
     pub(super) id: u64,
     /// Whether a hook or a filter holds it. It then takes no other job's turn.
     pub(super) is_held: bool,
+    pub(super) batch: Option<Uuid>,
 }
 
 pub(super) struct Observed<'a> {
@@ -74,8 +78,14 @@ impl Observed<'_> {
         self.jobs.get(key).is_some_and(|job| !job.is_held)
     }
 
-    /// Returns why a task cannot start, given the number of jobs in its lane.
-    fn obstacle(&self, cluster: &Cluster, task: &BackupTask, running: u32) -> Option<String> {
+    /// Returns why a task cannot start, given the number of jobs and batches in its lane.
+    fn obstacle(
+        &self,
+        cluster: &Cluster,
+        task: &BackupTask,
+        running: u32,
+        admission: Admission,
+    ) -> Option<String> {
         if let Some(job) = self.jobs.get(&task.key) {
             return Some(format!(
                 "job {} {}",
@@ -91,12 +101,17 @@ impl Observed<'_> {
             return Some(why);
         }
         let of_schedule = if task.key.schedule.is_some() { " of the schedule" } else { "" };
-        (running >= next.parallel)
-            .then(|| format!("other {}s{of_schedule} are running", task.key.kind.as_str()))
+        let is_full = match admission {
+            Admission::Gathers => return Some("other backups of its schedule are due".to_owned()),
+            Admission::Joins => false,
+            Admission::NodeIsFull => true,
+            Admission::TakesTurn => running >= next.parallel,
+        };
+        is_full.then(|| format!("other {}s{of_schedule} are running", task.key.kind.as_str()))
     }
 
-    fn decide(&self, cluster: &Cluster, task: BackupTask, running: u32) -> Decided {
-        let obstacle = self.obstacle(cluster, &task, running);
+    fn decide(&self, cluster: &Cluster, task: BackupTask, running: u32, admission: Admission) -> Decided {
+        let obstacle = self.obstacle(cluster, &task, running, admission);
         let starts = task.next.is_some() && obstacle.is_none() && !self.pausing.contains(&task.key);
         let is_running = self.is_running(&task.key);
         // A task that has just been turned on is overdue through nobody's fault.
@@ -135,18 +150,32 @@ pub(super) fn decide(cluster: &Cluster, mut tasks: Vec<BackupTask>, observed: &O
     // Retries come last, so that they cannot starve the others. An instance's backlog of uploads waits for the others' newest.
     tasks.sort_by_key(|it| {
         let age = if it.key.kind == TaskKind::Backup { it.due_ms } else { it.last_ms };
-        (it.key.kind, it.fault.is_some(), age)
+        // The backups of a cohort follow each other, so that its batch need not wait long.
+        let cohort =
+            it.next.as_ref().filter(|_| it.key.kind == TaskKind::Backup).and_then(|it| it.cohort.as_ref());
+        (it.key.kind, it.fault.is_some(), age, cohort.map(|it| it.number))
     });
     let mut running = BTreeMap::<Lane, u32>::new();
+    let mut batches = Batches::new(
+        tasks.iter().filter(|it| !observed.jobs.contains_key(&it.key) && !observed.pausing.contains(&it.key)),
+    );
     for task in tasks.iter().filter(|it| observed.is_running(&it.key)) {
-        *running.entry(lane(task)).or_default() += 1;
+        let takes_turn = batches.count_running(task, observed.jobs[&task.key].batch);
+        *running.entry(lane(task)).or_default() += u32::from(takes_turn);
     }
     let mut all = Vec::with_capacity(tasks.len());
     for task in tasks {
         let count = running.entry(lane(&task)).or_default();
-        let decided = observed.decide(cluster, task, *count);
-        *count += u32::from(decided.starts);
+        let admission = batches.admission(&task);
+        let decided = observed.decide(cluster, task, *count, admission);
+        if decided.starts {
+            *count += u32::from(admission != Admission::Joins);
+            batches.start(&decided.task);
+        }
         all.push(decided);
+    }
+    for decided in all.iter_mut().filter(|it| it.starts) {
+        batches.label(&mut decided.task);
     }
     all
 }
@@ -195,7 +224,7 @@ mod tests {
                      expected: &str| {
             let jobs = jobs
                 .iter()
-                .map(|(name, is_held)| (key(name), TaskJob { id: 7, is_held: *is_held }))
+                .map(|(name, is_held)| (key(name), TaskJob { id: 7, is_held: *is_held, batch: None }))
                 .collect();
             let pausing = pausing.iter().map(|name| key(name)).collect();
             let observed =
@@ -228,7 +257,10 @@ mod tests {
         let remote = cluster.offsite.remotes[&examples::remote_name()].uuid;
         cluster.exports.update(|export| {
             (export.owner, export.created_ms) = (Some(export.uuid), examples::context().now_ms);
-            export.generation.iter_mut().for_each(|it| it.pending_upload = Some(remote));
+            export
+                .generation
+                .iter_mut()
+                .for_each(|it| (it.pending_upload, it.schedule) = (Some(remote), None));
         });
         assert_eq!(states(&cluster, 0, true), "prune:new save-config:start upload:start upload:waiting");
         assert_eq!(states(&cluster, 2, true), "prune:start save-config:start upload:start upload:missed");
@@ -236,6 +268,43 @@ mod tests {
         assert_eq!(states(&cluster, 2, false), "save-config:missed upload:missed upload:missed");
         Arc::make_mut(&mut cluster.offsite.remotes).values_mut().for_each(|it| it.is_read_only = true);
         assert_eq!(states(&cluster, 0, true), "upload:waiting upload:waiting");
+    }
+
+    #[test]
+    fn a_batch_takes_one_turn_after_its_cohort_has_gathered() {
+        let (mut cluster, now_ms) = (examples::with_remote(), examples::context().now_ms);
+        let remote = cluster.offsite.remotes[&examples::remote_name()].uuid;
+        let mut export = cluster.exports.values().find(|it| it.generation.is_some()).unwrap().clone();
+        let generation = export.generation.as_mut().unwrap();
+        (generation.pending_upload, generation.schedule) = (Some(remote), Some(examples::schedule_name()));
+        for uuid in (1000..1130).map(Uuid::from_u128) {
+            (export.uuid, export.owner, export.created_ms) = (uuid, Some(uuid), now_ms);
+            cluster.exports.insert(uuid, export.clone());
+        }
+        // Returns the batch of each upload that starts.
+        let started = |cluster: &Cluster, hours: u64, jobs: &BTreeMap<TaskKey, TaskJob>| {
+            let now_ms = now_ms + hours * 3_600_000;
+            let observed = Observed { jobs, pausing: &BTreeSet::new(), obstacle: &|_, _| None, now_ms };
+            let all = decide(cluster, tasks::offsite(cluster, now_ms, &BTreeSet::new()), &observed);
+            let uploads = all.into_iter().filter(|it| it.starts && it.task.key.kind == TaskKind::Upload);
+            BTreeMap::from_iter(uploads.map(|it| (it.task.key, it.task.next.unwrap().op.batch().unwrap())))
+        };
+        assert_eq!(started(&cluster, 1, &BTreeMap::new()).len(), 0);
+        let first = started(&cluster, 3, &BTreeMap::new());
+        assert!(first.len() == 128 && first.values().all(|it| it.size == 128));
+
+        let job = |id| TaskJob { id: 1, is_held: false, batch: Some(id) };
+        let mut jobs = BTreeMap::from_iter(first.into_iter().map(|(key, batch)| (key, job(batch.id))));
+        jobs.pop_first();
+        assert_eq!(started(&cluster, 3, &jobs).len(), 0);
+        Arc::make_mut(&mut cluster.offsite.remotes).values_mut().for_each(|it| it.parallel = 2);
+        assert_eq!(started(&cluster, 3, &jobs).len(), 0, "the node is full");
+        (0..9).for_each(|_| drop(jobs.pop_first()));
+        assert_eq!(started(&cluster, 3, &jobs).len(), 0, "a cohort is not split to fill the node");
+        let uploaded =
+            Vec::from_iter(cluster.exports.keys().copied().filter(|it| (1000..1010).contains(&it.as_u128())));
+        uploaded.iter().for_each(|uuid| drop(cluster.exports.remove(uuid)));
+        assert_eq!(started(&cluster, 3, &jobs).len(), 2);
     }
 
     #[test]

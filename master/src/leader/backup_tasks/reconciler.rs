@@ -1,7 +1,8 @@
 //! The loop that submits the jobs of tasks that are due.
 
 use std::{
-    collections::BTreeMap,
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -10,7 +11,8 @@ use muster_core::{
     backup_health::tasks::{self, BackupTask, Next},
     engine::Job,
     model::{Cluster, backup::Requester},
-    offsite::{TaskKey, TaskKind},
+    names::NodeName,
+    offsite::{Cohort, TaskKey, TaskKind},
     ops::Op,
 };
 use muster_host::wall_clock_ms;
@@ -91,17 +93,54 @@ fn task_jobs(
         };
         let is_held = rules.is_held(job);
         if !is_held || job.submission.is_automatic() || requester(cluster, &job.submission.op).is_some() {
-            jobs.insert(key, TaskJob { id: job.id(), is_held });
+            jobs.insert(
+                key,
+                TaskJob { id: job.id(), is_held, batch: job.submission.op.batch().map(|it| it.id) },
+            );
         }
     }
     jobs
+}
+
+/// Returns the cohorts that have a backup which is due, and likely to succeed soon.
+fn awaited(term: &LeaderState, cluster: &Cluster, unfinished: &[Arc<Job>], now_ms: u64) -> BTreeSet<Cohort> {
+    let jobs = task_jobs(term, cluster, Scope::Schedules, unfinished);
+    let (reachable, rules) = (fresh_states(&term.handle.nodes, cluster), term.handle.view.queue_rules());
+    let mut cohorts = BTreeSet::new();
+    for task in tasks::scheduled(cluster, now_ms) {
+        let (Some(next), None) = (task.next, task.fault) else { continue };
+        let is_stuck = jobs.get(&task.key).is_some_and(|job| job.is_held)
+            || next.primary.iter().any(|node| !reachable.contains_key(node))
+            || rules.obstacle(request(cluster, &task.key, &next)).is_some();
+        if !is_stuck {
+            cohorts.extend(next.cohort);
+        }
+    }
+    cohorts
+}
+
+/// Keeps uploads out of batches that an older node could not write or list, and from waiting for nothing.
+fn limit_batches(
+    term: &LeaderState,
+    cluster: &Cluster,
+    all: &mut [BackupTask],
+    awaited: &dyn Fn() -> BTreeSet<Cohort>,
+) {
+    let shares = |node: &NodeName| term.handle.nodes.node(node).is_ok_and(|it| it.shares_snapshots());
+    let awaited = LazyCell::new(awaited);
+    for task in all {
+        let remote = task.key.remote.as_ref().and_then(|name| cluster.offsite.remotes.get(name));
+        let (Some(next), Some(remote)) = (&mut task.next, remote) else { continue };
+        next.cohort = next.cohort.take().filter(|_| shares(&next.node) && shares(&remote.node));
+        next.may_wait = next.may_wait && next.cohort.as_ref().is_some_and(|it| awaited.contains(it));
+    }
 }
 
 fn decide_with(term: &LeaderState, cluster: &Cluster, scope: Scope, unfinished: &[Arc<Job>]) -> Vec<Decided> {
     let (handle, now_ms) = (&term.handle, wall_clock_ms());
     let jobs = task_jobs(term, cluster, scope, unfinished);
     let pausing = term.backup_pauses.pausing(cluster, Instant::now());
-    let all = match scope {
+    let mut all = match scope {
         Scope::Schedules => tasks::scheduled(cluster, now_ms),
         Scope::Offsite => tasks::offsite(cluster, now_ms, &jobs.keys().collect()),
     };
@@ -114,6 +153,9 @@ fn decide_with(term: &LeaderState, cluster: &Cluster, scope: Scope, unfinished: 
         .map(|_| "the watcher is paused".to_owned())
         .or_else(|| handle.why_no_jobs());
     let reachable = fresh_states(&handle.nodes, cluster);
+    if scope == Scope::Offsite {
+        limit_batches(term, cluster, &mut all, &|| awaited(term, cluster, unfinished, now_ms));
+    }
     let busy = BusyInstances::observe(&handle.view, |job| job.stage().is_some());
     let rules = handle.view.queue_rules();
     let obstacle = |key: &TaskKey, next: &Next| {

@@ -9,7 +9,7 @@ use muster_core::{
     engine::{Input, Job},
     model::Cluster,
     names::{InstanceName, NodeName},
-    offsite::{Listing, Remote, RemoteAccess, Selection, SnapshotId},
+    offsite::{Listing, Page, Remote, RemoteAccess, Selection, SnapshotId},
     ops::ImportSource,
     text::visible_line,
 };
@@ -18,6 +18,11 @@ use muster_proto::{convert::offsite, v1};
 use tonic::Status;
 
 use crate::leader::state::LeaderState;
+
+/// The backups in one of a node's responses.
+const PAGE_SIZE: u32 = 5000;
+/// The master joins a listing of at most 500,000 backups.
+const PAGES_MAX: usize = 100;
 
 fn unlock(term: &LeaderState, remote: &mut RemoteAccess) -> Result<(), String> {
     remote.secrets = term.authority.remote_secrets(remote.secrets_id).ok_or_else(|| {
@@ -66,14 +71,27 @@ async fn query(
     asked.await.map_err(|error| unreadable(remote, &format!("{node}: {error}")))
 }
 
-/// Lists some backups on a remote, through a node.
+/// Lists some backups on a remote, through a node: the page that the selection names, or else all pages.
 pub(crate) async fn list(
     term: &LeaderState,
     remote: &Remote,
     node: &NodeName,
     selection: Selection,
 ) -> Result<Listing, Status> {
-    Ok(offsite::read_backups(query(term, (remote, node), selection, None).await?.list.unwrap_or_default())?)
+    let is_one_page = selection.page.is_some();
+    let fetch = |page| query(term, (remote, node), Selection { page: Some(page), ..selection.clone() }, None);
+    let first = selection.page.clone().unwrap_or(Page { size: PAGE_SIZE, token: String::new() });
+    let mut list = fetch(first).await?.list.unwrap_or_default();
+    for _ in 0..PAGES_MAX {
+        if is_one_page || list.next_page_token.is_empty() {
+            return Ok(offsite::read_backups(list)?);
+        }
+        let next =
+            fetch(Page { size: PAGE_SIZE, token: list.next_page_token }).await?.list.unwrap_or_default();
+        list.backups.extend(next.backups);
+        list.next_page_token = next.next_page_token;
+    }
+    Err(unreadable(remote, "it has too many backups for one list"))
 }
 
 /// Finds the backup that a source means, and reads its record. The job reports a remote that does not exist.

@@ -1,34 +1,44 @@
-//! Reads a disk from a remote, as the tar stream of its segments. It needs no local space, and writes nothing there.
+//! Reads a disk from a remote, and checks it against its record. It writes nothing on the remote.
+//!
+//! The segments come from a [mount](super::mounted), which continues after an interruption. Where restic cannot mount, they
+//! come as the tar stream of `restic dump`.
 
-use std::{cell::RefCell, collections::BTreeMap, io::Read};
-
-use muster_core::{
-    backup_health::evidence::BACKUP_DAMAGED,
-    model::Export,
-    offsite::{RemoteAccess, Segments, SnapshotId},
+use std::{
+    cell::{Cell, RefCell},
+    io::Read,
+    time::{Duration, Instant},
 };
+
+use muster_core::offsite::{RemoteAccess, Segments};
 
 use super::{
-    process::read_error,
+    mounted::{self, Stop},
+    process::{Tick, read_error},
     restic::Restic,
-    segments::{self, SEGMENT},
+    segments::{self, Names, SEGMENT, Segment, Stored, damaged},
 };
 use crate::{
-    backup::{
-        BackupError, CHUNK_LEN, CountingSink, Result,
-        sums::{OF_ZEROS, checksum},
-    },
+    backup::{BackupError, CountingSink, Result, sums::Checksum},
     cancel::Cancel,
-    restic::{DISKS, Workspace},
+    disk_data::image::bytes_u64,
+    restic::{Cause, Workspace},
 };
 
-fn damaged(why: &str) -> BackupError {
-    BackupError::Refused(format!("{BACKUP_DAMAGED}: {why}"))
-}
+/// A disk with so few segments is not worth a mount.
+const DUMPED_SEGMENTS_MAX: u64 = 2;
+/// After so many mounts in a row that deliver nothing, `restic dump` reads the rest.
+const IDLE_MOUNTS_MAX: u32 = 3;
+/// A download that has begun waits so long for a remote that has become unreachable.
+const OUTAGE_LIMIT: Duration = Duration::from_secs(600);
+const OUTAGE_PAUSE: Duration = Duration::from_secs(5);
+const TICK_PERIOD: Duration = Duration::from_millis(100);
 
-/// Passes on the segments in an archive. Each is checked before its use, and their completeness at the end.
-fn unpack(archive: impl Read, disk_bytes: u64, expected: &Segments, sink: CountingSink<'_>) -> Result<()> {
-    let (mut archive, mut found, mut data) = (tar::Archive::new(archive), BTreeMap::new(), Vec::new());
+/// Checks a segment against the digest in its name, and passes it on.
+type DeliverFn<'a> = &'a dyn Fn(&Segment, &Checksum) -> Result<()>;
+
+/// Passes on the segments in an archive, and checks their completeness at the end.
+fn unpack(archive: impl Read, disk_bytes: u64, expected: &Segments, deliver: DeliverFn<'_>) -> Result<()> {
+    let (mut archive, mut found) = (tar::Archive::new(archive), Names::new());
     // A raw iterator does not load extended headers, whose size has no bound.
     for entry in archive.entries().map_err(read_error)?.raw(true) {
         let mut entry = entry.map_err(read_error)?;
@@ -36,73 +46,122 @@ fn unpack(archive: impl Read, disk_bytes: u64, expected: &Segments, sink: Counti
             continue;
         }
         let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-        let name = path.rsplit('/').next().unwrap_or_default();
-        let is_next = |number: &u64| {
+        let is_next = |(number, _): &(u64, Checksum)| {
             found.keys().next_back() < Some(number)
                 && entry.size() > 0
                 && entry.size() == segments::length(*number, disk_bytes)
         };
-        let number = segments::number_of(name)
+        let (number, digest) = segments::parse_name(path.rsplit('/').next().unwrap_or_default())
             .filter(is_next)
             .ok_or_else(|| damaged(&format!("{path:?} is not the next segment of the disk")))?;
-        data.resize(usize::try_from(entry.size()).expect("a segment has 4 MiB"), 0);
+        let mut data = vec![0; usize::try_from(entry.size()).expect("a segment has 4 MiB")];
         entry.read_exact(&mut data).map_err(read_error)?;
-        let sums = Vec::from_iter(data.chunks(CHUNK_LEN).map(checksum));
-        let digest = segments::digest(&sums);
-        if name != segments::file_name(number, &digest) {
-            return Err(damaged(&format!("segment {number} does not match its checksum")));
-        }
+        deliver(&Segment::new(number, data), &digest)?;
         found.insert(number, digest);
-        for ((chunk, sum), offset) in
-            data.chunks(CHUNK_LEN).zip(sums).zip((number * SEGMENT..).step_by(CHUNK_LEN))
-        {
-            sink(offset, if sum == OF_ZEROS { &[] } else { chunk }, chunk.len())?;
-        }
     }
-    match segments::summary(found.iter()) {
-        all if all == *expected => Ok(()),
-        all if all.count < expected.count => {
-            Err(damaged(&format!("a segment is missing: the disk has {} of {}", all.count, expected.count)))
-        }
-        _ => Err(damaged("its segments are not those that were uploaded")),
-    }
+    segments::require_all(&found, expected)
 }
 
 pub(in crate::backup) fn data_bytes(segments: &Segments, length: u64) -> u64 {
     segments.count.saturating_mul(SEGMENT).min(length)
 }
 
-/// Passes on a disk from its start.
+struct Download<'a> {
+    restic: Restic<'a>,
+    stored: &'a Stored,
+    /// The offset up to which the disk has been passed on.
+    position: &'a Cell<u64>,
+    tick: Tick<'a>,
+    deliver: DeliverFn<'a>,
+}
+
+impl Download<'_> {
+    /// Starts `restic dump`. With its cache, a drill could pass on metadata that the remote has lost.
+    fn start_dump(&self, path: &str) -> Result<super::process::Run<'_>> {
+        let words = ["dump", "--no-lock", "--no-cache", self.stored.snapshot.as_str(), &format!("/{path}")];
+        self.restic.start(&words, None, self.tick)
+    }
+
+    fn dump(&self) -> Result<()> {
+        let mut run = self.start_dump(&self.stored.path())?;
+        let unpacked = unpack(&mut run, self.stored.bytes, &self.stored.segments, self.deliver);
+        // If restic has failed, its error explains the short archive.
+        let rest = std::io::copy(&mut (&mut run).take(SEGMENT), &mut std::io::sink());
+        if unpacked.is_ok() || (rest.is_ok() && run.has_ended()) {
+            run.finish(&[0])?;
+        }
+        unpacked
+    }
+
+    /// Waits until the next segment can be read, or returns restic's reason why it cannot.
+    fn probe(&self, names: &Names) -> Result<()> {
+        let Some((number, digest)) = names.range(self.position.get() / SEGMENT..).next() else {
+            return Ok(());
+        };
+        let path = format!("{}/{}", self.stored.path(), segments::relative_path(*number, digest));
+        let begun = Instant::now();
+        loop {
+            match self.start_dump(&path)?.finish(&[0]) {
+                Err(BackupError::Restic { cause: Some(Cause::Unreachable), .. })
+                    if begun.elapsed() < OUTAGE_LIMIT => {}
+                result => return result.map(drop),
+            }
+            let paused = Instant::now();
+            while paused.elapsed() < OUTAGE_PAUSE {
+                (self.tick)()?;
+                std::thread::sleep(TICK_PERIOD);
+            }
+        }
+    }
+
+    fn run(&self) -> Result<()> {
+        let (mut names, mut idle_mounts) = (None, 0);
+        while self.stored.segments.count > DUMPED_SEGMENTS_MAX && idle_mounts < IDLE_MOUNTS_MAX {
+            let before = self.position.get();
+            match mounted::read(
+                &self.restic,
+                (self.stored, before / SEGMENT),
+                &mut names,
+                self.tick,
+                self.deliver,
+            ) {
+                Ok(()) => return Ok(()),
+                Err(Stop::Failed(error)) => return Err(error),
+                Err(Stop::Interrupted(why)) => {
+                    tracing::warn!(remote = %self.restic.remote.name, why, "could not read from restic's mount");
+                }
+            }
+            // If no mount has ever worked, the dump either does or says why not.
+            let Some(names) = &names else { break };
+            self.probe(names)?;
+            idle_mounts = if self.position.get() > before { 0 } else { idle_mounts + 1 };
+        }
+        self.dump()
+    }
+}
+
+/// Passes on a disk from the start of a chunk on.
 pub(in crate::backup) fn read(
     workspace: &Workspace,
     remote: &RemoteAccess,
-    (snapshot, index): (SnapshotId, usize),
-    length: u64,
-    expected: &Segments,
+    stored: &Stored,
+    from: u64,
     sink: CountingSink<'_>,
 ) -> Result<()> {
-    let (state, never) = (RefCell::new((0, sink)), Cancel::default());
+    let (position, sink, never) = (Cell::new(from), RefCell::new(sink), Cancel::default());
     // The sink ends a canceled copy, and tells the target that this node is alive.
-    let tick = || {
-        let (position, sink) = &mut *state.borrow_mut();
-        sink(*position, &[], 0)
+    let tick = || sink.borrow_mut()(position.get(), &[], 0);
+    let deliver = |segment: &Segment, digest: &Checksum| {
+        segment.pass_on(digest, &mut |offset, data, read| {
+            if offset < position.get() {
+                return Ok(());
+            }
+            position.set(offset + bytes_u64(read));
+            sink.borrow_mut()(offset, data, read)
+        })
     };
-    let (restic, path) =
-        (Restic::new(workspace, remote, &never)?, format!("/{}/{}", DISKS, Export::disk_name(index)));
-    // With its cache, a drill could pass on metadata that the remote has lost.
-    let mut run =
-        restic.start(&["dump", "--no-lock", "--no-cache", snapshot.as_str(), &path], None, &tick)?;
-    let unpacked = unpack(&mut run, length, expected, &mut |offset, data, read| {
-        let (position, sink) = &mut *state.borrow_mut();
-        *position = offset + crate::disk_data::image::bytes_u64(read);
-        sink(offset, data, read)
-    });
-    // If restic has failed, its error explains the short archive.
-    let rest = std::io::copy(&mut (&mut run).take(SEGMENT), &mut std::io::sink());
-    if unpacked.is_ok() || (rest.is_ok() && run.has_ended()) {
-        run.finish(&[0])?;
-    }
-    unpacked
+    let restic = Restic::new(workspace, remote, &never)?;
+    Download { restic, stored, position: &position, tick: &tick, deliver: &deliver }.run()
 }
 
 /// Unpacks an archive without a daemon, for the fuzz target. Returns whether it is complete.
@@ -112,9 +171,12 @@ pub fn unpack_segments(
     expected: &Segments,
     data: &mut dyn FnMut(u64, &[u8]),
 ) -> bool {
-    let mut sink = |offset, bytes: &[u8], _| {
-        data(offset, bytes);
-        Ok(())
+    let data = RefCell::new(data);
+    let deliver = |segment: &Segment, digest: &Checksum| {
+        segment.pass_on(digest, &mut |offset, bytes, _| {
+            data.borrow_mut()(offset, bytes);
+            Ok(())
+        })
     };
-    unpack(archive, disk_bytes, expected, &mut sink).is_ok()
+    unpack(archive, disk_bytes, expected, &deliver).is_ok()
 }

@@ -1,4 +1,4 @@
-//! Presents a generation as read-only files: `disks/sda/GIB/SEGMENT`.
+//! Presents generations as read-only files: `disks/sda/GIB/SEGMENT`, or `disks/OWNER/sda/GIB/SEGMENT` in a shared snapshot.
 //!
 //! All times are constant. A segment's name changes with its content, so restic skips exactly the unchanged ones.
 
@@ -18,15 +18,13 @@ use fuser::{
 use muster_core::model::Export;
 use muster_host::{lock, make_private_dir};
 
-use super::segments::{self, Disk};
+use super::segments::{self, Disk, PER_DIRECTORY};
 use crate::{
     backup::{BackupError, Result},
     disk_data::image::bytes_u64,
     restic::DISKS,
 };
 
-/// The segments of one GiB share a directory.
-const PER_DIRECTORY: u64 = 256;
 /// restic reads two files at a time.
 const CACHED_SEGMENTS: usize = 8;
 const TTL: Duration = Duration::from_secs(3600);
@@ -38,56 +36,93 @@ pub(super) struct Round {
     pub(super) length: Duration,
     pub(super) begun: Option<Instant>,
     pub(super) is_cut_short: bool,
-    pub(super) error: Option<BackupError>,
+    /// The members that have failed or were canceled, by their positions. No more of their files open.
+    pub(super) failures: BTreeMap<usize, BackupError>,
+}
+
+impl Round {
+    /// Whether every file could be read.
+    pub(super) fn is_complete(&self) -> bool {
+        !self.is_cut_short && self.failures.is_empty()
+    }
+}
+
+/// The content of a snapshot.
+pub(super) struct View {
+    /// The directory's name and the disks of each member.
+    pub(super) members: Vec<(String, Arc<[Disk]>)>,
+    /// If not, the disks of the only member are at the top.
+    pub(super) is_shared: bool,
 }
 
 struct Files {
-    disks: Vec<Disk>,
+    view: View,
     round: Arc<Mutex<Round>>,
     /// The segments that are being read, by inode.
     cache: Mutex<BTreeMap<u64, Vec<u8>>>,
 }
 
-/// A file or directory, by the index of its disk and its own number.
+/// The position of a member, and the index of one of its disks.
+#[derive(Clone, Copy)]
+struct DiskRef {
+    member: usize,
+    index: usize,
+}
+
+/// A file or directory, with its own number.
 #[derive(Clone, Copy)]
 enum Node {
     Root,
-    Disk(usize),
-    Directory(usize, u64),
-    Segment(usize, u64),
+    Member(usize),
+    Disk(DiskRef),
+    Directory(DiskRef, u64),
+    Segment(DiskRef, u64),
 }
 
 impl Node {
     fn inode(self) -> INodeNo {
         let (kind, disk, number): (u64, _, _) = match self {
             Node::Root => return INodeNo::ROOT,
-            Node::Disk(disk) => (1, disk, 0),
-            Node::Directory(disk, number) => (2, disk, number),
-            Node::Segment(disk, number) => (3, disk, number),
+            Node::Member(member) => (1, DiskRef { member, index: 0 }, 0),
+            Node::Disk(disk) => (2, disk, 0),
+            Node::Directory(disk, number) => (3, disk, number),
+            Node::Segment(disk, number) => (4, disk, number),
         };
-        INodeNo(number << 16 | bytes_u64(disk) << 8 | kind << 1)
+        INodeNo(number << 32 | bytes_u64(disk.member) << 16 | bytes_u64(disk.index) << 8 | kind << 1)
     }
 
     /// Decodes an inode. The kernel names only those that it was given.
     fn of(INodeNo(inode): INodeNo) -> Node {
-        let [kind, disk, ..] = inode.to_le_bytes();
+        let [kind, index, low, high, ..] = inode.to_le_bytes();
+        let disk = DiskRef { member: u16::from_le_bytes([low, high]).into(), index: index.into() };
         match kind >> 1 {
             0 => Node::Root,
-            1 => Node::Disk(disk.into()),
-            2 => Node::Directory(disk.into(), inode >> 16),
-            _ => Node::Segment(disk.into(), inode >> 16),
+            1 => Node::Member(disk.member),
+            2 => Node::Disk(disk),
+            3 => Node::Directory(disk, inode >> 32),
+            _ => Node::Segment(disk, inode >> 32),
         }
     }
 }
 
 impl Files {
+    fn disk(&self, disk: DiskRef) -> &Disk {
+        &self.view.members[disk.member].1[disk.index]
+    }
+
     /// Returns a directory's first entry with at least this number: its number, its name and itself.
     fn entry(&self, parent: Node, least: u64) -> Option<(u64, String, Node)> {
-        let segment = |disk: usize, from: u64| self.disks[disk].segments.range(from..).next();
+        let segment = |disk: DiskRef, from: u64| self.disk(disk).segments.range(from..).next();
         match parent {
-            Node::Root => {
-                let disk = usize::try_from(least).ok().filter(|it| *it < self.disks.len())?;
-                Some((least, Export::disk_name(disk), Node::Disk(disk)))
+            Node::Root if self.view.is_shared => {
+                let member = usize::try_from(least).ok()?;
+                Some((least, self.view.members.get(member)?.0.clone(), Node::Member(member)))
+            }
+            Node::Root => self.entry(Node::Member(0), least),
+            Node::Member(member) => {
+                let index =
+                    usize::try_from(least).ok().filter(|it| *it < self.view.members[member].1.len())?;
+                Some((least, Export::disk_name(index), Node::Disk(DiskRef { member, index })))
             }
             Node::Disk(disk) => {
                 let number = segment(disk, least.checked_mul(PER_DIRECTORY)?)?.0 / PER_DIRECTORY;
@@ -102,12 +137,25 @@ impl Files {
         }
     }
 
+    fn find(&self, parent: Node, name: &str) -> Option<Node> {
+        let found = match parent {
+            Node::Root | Node::Member(_) => {
+                (0..).map_while(|it| self.entry(parent, it)).find(|it| it.1 == name)
+            }
+            Node::Disk(_) | Node::Directory(..) => self.entry(parent, name.split('-').next()?.parse().ok()?),
+            Node::Segment(..) => None,
+        };
+        found.filter(|it| it.1 == name).map(|it| it.2)
+    }
+
     fn attributes(&self, node: Node) -> FileAttr {
         let (kind, perm, size) = match node {
             Node::Segment(disk, number) => {
-                (FileType::RegularFile, 0o600, segments::length(number, self.disks[disk].bytes))
+                (FileType::RegularFile, 0o600, segments::length(number, self.disk(disk).bytes))
             }
-            Node::Root | Node::Disk(_) | Node::Directory(..) => (FileType::Directory, 0o700, 0),
+            Node::Root | Node::Member(_) | Node::Disk(_) | Node::Directory(..) => {
+                (FileType::Directory, 0o700, 0)
+            }
         };
         let ([atime, mtime, ctime, crtime], [uid, gid, rdev, flags]) = ([UNIX_EPOCH; 4], [0; 4]);
         FileAttr {
@@ -132,11 +180,8 @@ impl Files {
 
 impl Filesystem for Files {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let name = name.to_string_lossy();
-        let disk = || (0..self.disks.len()).find(|it| Export::disk_name(*it) == name).map(bytes_u64);
-        let number = segments::number_of(&name).or_else(|| name.parse().ok()).or_else(disk);
-        match number.and_then(|it| self.entry(Node::of(parent), it)).filter(|it| it.1 == name) {
-            Some((.., node)) => reply.entry(&TTL, &self.attributes(node), Generation(0)),
+        match self.find(Node::of(parent), &name.to_string_lossy()) {
+            Some(node) => reply.entry(&TTL, &self.attributes(node), Generation(0)),
             None => reply.error(Errno::ENOENT),
         }
     }
@@ -154,8 +199,11 @@ impl Filesystem for Files {
         reply.ok();
     }
 
-    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
+    fn open(&self, _: &Request, inode: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         let mut round = lock(&self.round);
+        if matches!(Node::of(inode), Node::Segment(disk, _) if round.failures.contains_key(&disk.member)) {
+            return reply.error(Errno::EIO);
+        }
         round.is_cut_short = round.begun.get_or_insert_with(Instant::now).elapsed() > round.length;
         match round.is_cut_short {
             true => reply.error(Errno::EBUSY),
@@ -176,14 +224,14 @@ impl Filesystem for Files {
         reply: ReplyData,
     ) {
         let Node::Segment(disk, number) = Node::of(inode) else { return reply.error(Errno::EISDIR) };
-        if offset >= segments::length(number, self.disks[disk].bytes) {
+        if offset >= segments::length(number, self.disk(disk).bytes) {
             return reply.data(&[]);
         }
         let mut cache = lock(&self.cache);
-        let data = match cache.remove(&inode.0).map_or_else(|| self.disks[disk].read(number), Ok) {
+        let data = match cache.remove(&inode.0).map_or_else(|| self.disk(disk).read(number), Ok) {
             Ok(data) => data,
             Err(error) => {
-                lock(&self.round).error = Some(error);
+                lock(&self.round).failures.entry(disk.member).or_insert(error);
                 return reply.error(Errno::EIO);
             }
         };
@@ -197,15 +245,11 @@ impl Filesystem for Files {
 }
 
 /// Mounts the disks in a directory, until the result is dropped. Only the daemon's user can read them.
-pub(super) fn mount(
-    directory: &Path,
-    disks: Vec<Disk>,
-    round: Arc<Mutex<Round>>,
-) -> Result<BackgroundSession> {
+pub(super) fn mount(directory: &Path, view: View, round: Arc<Mutex<Round>>) -> Result<BackgroundSession> {
     let (path, mut config) = (directory.join(DISKS), Config::default());
     make_private_dir(&path)?;
     config.mount_options = vec![MountOption::RO, MountOption::FSName("muster-backup".to_owned())];
-    let session = Session::new(Files { disks, round, cache: Mutex::default() }, &path, &config);
+    let session = Session::new(Files { view, round, cache: Mutex::default() }, &path, &config);
     session.and_then(Session::spawn).map_err(|error| {
         BackupError::Refused(format!(
             "an upload needs /dev/fuse, and without root also fuse3: cannot mount: {error}"

@@ -101,11 +101,11 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Waits briefly for output or the exit, and returns the number of bytes from standard output.
-    fn pump(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+    /// Waits for output or the exit, and returns the number of bytes from standard output.
+    fn pump(&mut self, buffer: &mut [u8], limit: &Timespec) -> io::Result<usize> {
         let mut fds = Vec::from_iter(self.pipes.iter().flatten().map(|it| PollFd::new(it, PollFlags::IN)));
         fds.push(PollFd::from_borrowed_fd(self.process.pidfd(), PollFlags::IN));
-        rustix::io::retry_on_intr(|| poll(&mut fds, Some(&POLL_PERIOD)))?;
+        rustix::io::retry_on_intr(|| poll(&mut fds, Some(limit)))?;
         let mut ready = Vec::from_iter(fds.iter().map(|it| !it.revents().is_empty())).into_iter();
         let (mut errors, mut counts) = ([0; 4096], [0; 2]);
         for ((pipe, buffer), count) in self.pipes.iter_mut().zip([buffer, &mut errors]).zip(&mut counts) {
@@ -133,6 +133,13 @@ impl<'a> Run<'a> {
         }
     }
 
+    /// Supervises it once without waiting, and discards its output.
+    pub(super) fn is_alive(&mut self) -> Result<bool> {
+        self.supervise()?;
+        self.pump(&mut [0; 4096], &Timespec::default()).map_err(read_error)?;
+        Ok(!self.has_ended())
+    }
+
     pub(super) fn has_ended(&self) -> bool {
         self.exit.is_some() && self.pipes.iter().all(Option::is_none)
     }
@@ -149,7 +156,7 @@ impl Read for Run<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while !self.has_ended() && !buffer.is_empty() {
             self.supervise().map_err(io::Error::other)?;
-            if let count @ 1.. = self.pump(buffer)? {
+            if let count @ 1.. = self.pump(buffer, &POLL_PERIOD)? {
                 return Ok(count);
             }
         }
@@ -161,7 +168,10 @@ impl Drop for Run<'_> {
     fn drop(&mut self) {
         let (pid, begun) = (self.process.pid(), Instant::now());
         if self.exit.is_none() && kill_process(pid, Signal::INT).is_ok() {
-            while self.exit.is_none() && begun.elapsed() < QUIT_LIMIT && self.pump(&mut [0; 4096]).is_ok() {}
+            while self.exit.is_none()
+                && begun.elapsed() < QUIT_LIMIT
+                && self.pump(&mut [0; 4096], &POLL_PERIOD).is_ok()
+            {}
         }
         if self.exit.is_none() {
             let _may_just_have_ended = kill_process_group(pid, Signal::KILL);

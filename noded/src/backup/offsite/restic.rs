@@ -85,10 +85,15 @@ impl<'a> Restic<'a> {
         Ok(Restic { remote, workspace, cancel, scratch, temporary, options })
     }
 
-    /// Limits uploads to the remote's bandwidth or the job's, whichever is lower.
-    pub(super) fn limited(mut self, job_mib: u32) -> Self {
+    /// Returns the remote's bandwidth or the job's, whichever is lower, in KiB/s. To restic, 0 is no limit.
+    pub(super) fn limit_kib(&self, job_mib: u32) -> u64 {
         let limit = [self.remote.bandwidth, job_mib].into_iter().filter(|it| *it > 0).min();
-        self.options.extend(limit.map(|mib| format!("--limit-upload={}", u64::from(mib) * 1024)));
+        u64::from(limit.unwrap_or(0)) * 1024
+    }
+
+    /// Limits uploads to the remote's bandwidth and the job's.
+    pub(super) fn limited(mut self, job_mib: u32) -> Self {
+        self.options.push(format!("--limit-upload={}", self.limit_kib(job_mib)));
         self
     }
 
@@ -112,7 +117,9 @@ impl<'a> Restic<'a> {
         ]
         .map(|(name, value)| (name.to_owned(), value.to_owned()));
         // The daemon's service leaves its children running, and a second restic must not work beside an orphan.
-        let mut arguments = vec!["--pdeathsig=INT".to_owned(), program.display().to_string()];
+        let mut arguments = vec!["--pdeathsig=INT".to_owned()];
+        // Its memory grows with the repository. If the host runs out, the kernel must kill restic and not a guest.
+        arguments.extend(["choom", "-n", "1000", "--", &program.to_string_lossy()].map(str::to_owned));
         arguments.extend(words.iter().map(|word| (*word).to_owned()).chain(self.options.iter().cloned()));
         let is_query = matches!(words, ["cat" | "init" | "list" | "snapshots", ..]);
         let patience = if is_query { QUERY_PATIENCE } else { PATIENCE };
@@ -178,20 +185,24 @@ impl<'a> Restic<'a> {
     }
 
     /// Checks the repository without a lock, so that uploads go on and a reader can do it too.
-    pub(super) fn check(&self, reads_data: bool) -> Result<()> {
-        self.run(&["check", "--no-lock", &format!("--read-data={reads_data}")]).map(drop)
+    pub(super) fn check(&self, reads_data: bool, limit_kib: u64) -> Result<()> {
+        let limit = format!("--limit-download={limit_kib}");
+        self.run(&["check", "--no-lock", &format!("--read-data={reads_data}"), &limit]).map(drop)
     }
 
-    /// Lists the snapshots of a label's owner, or fails if its cluster is not the writer.
-    pub(super) fn writer_catalog(&self, label: &Label) -> Result<Catalog> {
-        let catalog =
-            self.snapshots(&["--tag", &format!("owner={}", label.owner), "--tag", &Claim::tag()])?;
-        if catalog.require_writer(label.cluster, label.claim).is_ok() {
+    /// Lists the snapshots of some labels' owners, or fails if their cluster is not the writer.
+    pub(super) fn writer_catalog(&self, labels: &[&Label]) -> Result<Catalog> {
+        let tags =
+            Vec::from_iter(labels.iter().map(|it| format!("owner={}", it.owner)).chain([Claim::tag()]));
+        let catalog = self.snapshots(&Vec::from_iter(tags.iter().flat_map(|tag| ["--tag", tag])))?;
+        let require_writer =
+            |catalog: &Catalog| labels.iter().try_for_each(|it| catalog.require_writer(it.cluster, it.claim));
+        if require_writer(&catalog).is_ok() {
             return Ok(catalog);
         }
         // Its own claim may merely have been unreadable.
         let catalog = self.complete_catalog()?;
-        catalog.require_writer(label.cluster, label.claim).map_err(BackupError::Refused)?;
+        require_writer(&catalog).map_err(BackupError::Refused)?;
         Ok(catalog)
     }
 

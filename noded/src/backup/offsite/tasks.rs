@@ -1,15 +1,18 @@
 //! Carries out a job's task on a remote.
 
-use std::{collections::BTreeSet, fs::File};
+use std::fs::File;
 
 use muster_core::{
     calls::{Output, RemoteTask},
-    offsite::{Catalog, Kind, Label, RemoteAccess, SnapshotId, TakeOver, Upload},
+    offsite::{Kind, Label, RemoteAccess, TakeOver, Upload},
 };
 use muster_host::{failed, remove_file};
-use uuid::Uuid;
 
-use super::{restic::Restic, upload::upload};
+use super::{
+    batch, prune,
+    restic::Restic,
+    upload::{Request, upload},
+};
 use crate::{
     backup::{BackupError, Result, directory::Directory},
     node::Node,
@@ -18,8 +21,6 @@ use crate::{
 };
 
 const CONFIGURATION_FILE: &str = "configuration.tar";
-/// The snapshots on one command line.
-const FORGET_BATCH: usize = 1000;
 
 pub(in crate::backup) fn perform(
     on: &Node,
@@ -32,15 +33,19 @@ pub(in crate::backup) fn perform(
     match what {
         RemoteTask::Open { creates, uploads } => open(&restic, *creates, uploads)?,
         RemoteTask::TakeOver { request } => output.highest_sequence = take_over(&restic, request)?,
-        RemoteTask::Upload { directory, name, label, verifies } => {
+        RemoteTask::Upload { directory, name, label, verifies, batch } => {
             let directory = Directory::own(&on.backup_path(*directory))?;
-            let uploaded = upload(&restic, (&directory, name), label, *verifies, task.tell);
-            uploaded.map_err(|error| directory.blame(name, error))?;
+            let request =
+                Request { directory, name: name.clone(), label: label.clone(), cancel: task.cancel.clone() };
+            match batch {
+                Some(batch) if !verifies => batch::join(&on.restic, remote, *batch, request, task)?,
+                Some(_) | None => upload_alone(&restic, request, *verifies, task)?,
+            }
         }
         RemoteTask::SaveConfiguration { label } => save_configuration(&restic, remote, label)?,
         RemoteTask::Check { reads_data, uploads, accepts_loss } => {
             let catalog = restic.complete_catalog()?;
-            restic.check(*reads_data)?;
+            restic.check(*reads_data, restic.limit_kib(task.bandwidth))?;
             catalog.require_data(None).map_err(BackupError::Refused)?;
             if !accepts_loss {
                 catalog
@@ -53,7 +58,11 @@ pub(in crate::backup) fn perform(
             let catalog = restic.complete_catalog()?;
             catalog.require_writer(*cluster, *claim).map_err(BackupError::Refused)?;
             if !forget.is_empty() {
-                delete(&restic, named(&catalog, forget)?)?;
+                if let Some(id) = forget.iter().find(|id| !catalog.knows(**id)) {
+                    return Err(BackupError::Refused(format!("it has no backup {id}")));
+                }
+                output.warnings =
+                    prune::delete(&restic, (&catalog, *cluster), |it| forget.contains(&it.id), Vec::new())?;
                 output.dropped_uploads = catalog.dropped_with(forget, uploads);
                 return Ok(output);
             }
@@ -63,19 +72,25 @@ pub(in crate::backup) fn perform(
                 .map_err(|why| BackupError::Refused(format!("{why}; {LOSS_ADVICE}")))?;
             let expired = catalog.expired(*cluster, *retention, uploads);
             if !expired.is_empty() {
-                restic.check(false)?;
+                // It has no limit, because restores wait for a prune.
+                restic.check(false, 0)?;
                 catalog.require_data(Some(*cluster)).map_err(BackupError::Refused)?;
             }
-            let [records, mut data] =
-                catalog.snapshots(|it| it.cluster == *cluster && expired.contains(&it.id));
-            data.extend(catalog.abandoned(*cluster, *now_ms));
-            delete(&restic, [records, data])?;
+            let is_expired = |it: &Label| it.cluster == *cluster && expired.contains(&it.id);
+            let abandoned = catalog.abandoned(*cluster, *now_ms);
+            output.warnings = prune::delete(&restic, (&catalog, *cluster), is_expired, abandoned)?;
         }
     }
     Ok(output)
 }
 
 const LOSS_ADVICE: &str = "upload them again, or run gnt-backup remote check --accept-loss";
+
+fn upload_alone(restic: &Restic<'_>, request: Request, verifies: bool, task: Task<'_>) -> Result<()> {
+    let mut outcome = None;
+    upload(restic, &[request], verifies, task.tell, &mut |_, result| outcome = Some(result));
+    outcome.expect("an upload reports on each request")
+}
 
 fn open(restic: &Restic<'_>, creates: bool, uploads: &[Upload]) -> Result<()> {
     match restic.run(&["cat", "--no-lock", "config"]) {
@@ -97,10 +112,10 @@ fn take_over(restic: &Restic<'_>, request: &TakeOver) -> Result<u64> {
         restic.save_text("take-over", &format!("{}\n", request.claim), &claim.tags())?;
     }
     // Another cluster may be doing the same.
-    restic.writer_catalog(&Label {
+    restic.writer_catalog(&[&Label {
         claim: Some(request.claim),
         ..Label::new(request.cluster, request.claim, request.claim, "")
-    })?;
+    }])?;
     Ok(catalog.highest_sequence(request.cluster))
 }
 
@@ -108,34 +123,7 @@ fn save_configuration(restic: &Restic<'_>, remote: &RemoteAccess, label: &Label)
     let path = restic.workspace.staged(&remote.name);
     let archive = File::open(&path).map_err(failed("open", &path))?;
     remove_file(&path)?;
-    let earlier = restic.writer_catalog(label)?.highest_sequence(label.cluster);
+    let earlier = restic.writer_catalog(&[label])?.highest_sequence(label.cluster);
     let label = Label { sequence: Some(label.created_ms.max(earlier.saturating_add(1))), ..label.clone() };
     restic.save(CONFIGURATION_FILE, &archive, &[label.tags(&Kind::Configuration)])
-}
-
-fn named<'a>(catalog: &'a Catalog, ids: &[Uuid]) -> Result<[BTreeSet<&'a SnapshotId>; 2]> {
-    match ids.iter().find(|id| catalog.snapshots(|it| it.id == **id).iter().all(BTreeSet::is_empty)) {
-        Some(id) => Err(BackupError::Refused(format!("it has no backup {id}"))),
-        None => Ok(catalog.snapshots(|it| ids.contains(&it.id))),
-    }
-}
-
-/// Deletes groups of snapshots in order, and then the data that no snapshot uses.
-fn delete(restic: &Restic<'_>, groups: [BTreeSet<&SnapshotId>; 2]) -> Result<()> {
-    for group in &groups {
-        for batch in Vec::from_iter(group.iter().map(|id| id.as_str())).chunks(FORGET_BATCH) {
-            restic.run(&[&["forget"], batch].concat())?;
-        }
-        // Release 0.18 exits with status 0 if the remote refuses a deletion.
-        let left = if group.is_empty() { BTreeSet::new() } else { restic.snapshot_files()? };
-        if let Some(id) = left.iter().find(|id| group.contains(id)) {
-            return Err(BackupError::Refused(format!(
-                "the remote denies the deletion of snapshot {}: if that is intended, set --append-only yes",
-                id.as_str()
-            )));
-        }
-    }
-    // Repacking writes before it deletes, so a full remote first needs the room of the packs that are wholly unused.
-    restic.run(&["prune", "--max-repack-size=0"])?;
-    restic.run(&["prune", "--cleanup-cache"]).map(drop)
 }

@@ -19,7 +19,10 @@ fn remote_choice(export: &Export, node: NodeName) -> BackupChoice {
         SnapshotId::try_from(export.uuid.simple().to_string()).expect("it has 32 hexadecimal digits");
     let source = ImportSource {
         remote: remote.clone(),
-        stored: Some((snapshot, vec![Segments { count: 1, sha256: String::new() }; export.disks.len()])),
+        stored: Some((
+            snapshot,
+            vec![Segments { count: 1, sha256: String::new(), owner: None }; export.disks.len()],
+        )),
         found: Some(Box::new(Export { node: node.clone(), ..export.clone() })),
         ..ImportSource::new(node, export.uuid.to_string())
     };
