@@ -1,10 +1,13 @@
 //! Off-site backups with the real restic, restores in place, and restore drills. `debian::drill` boots a full guest.
 
+mod batches;
 mod damage;
+mod downloads;
 mod drills;
 mod evidence;
 mod in_place;
 mod kills;
+mod pages;
 mod runbook;
 mod s3;
 mod secrets;

@@ -133,6 +133,15 @@ pub(super) fn use_restic_0_18(cluster: &Cluster) {
     use_restic(cluster, Path::new(program.trim()));
 }
 
+/// Makes the nodes run these shell lines with restic's arguments, before the restic that they have used so far.
+pub(super) fn wrap_restic(cluster: &Cluster, lines: &str) {
+    let settings = fs::read_to_string(cluster.node_dir(1).join("noded.toml")).unwrap();
+    let program =
+        settings.lines().find_map(|line| line.strip_prefix("restic_program = ")).unwrap_or("restic");
+    cluster.script(1, "..", "restic", &format!("{lines}\nexec {program} \"$@\""));
+    use_restic(cluster, &cluster.node_dir(1).join("restic"));
+}
+
 pub(super) fn use_restic(cluster: &Cluster, program: &Path) {
     for node in cluster.nodes() {
         let file = cluster.dir().join(&node.name).join("noded.toml");
