@@ -3,8 +3,10 @@
 small, large  an ext4 with 0.15 and 1.5 GiB of this host's /usr
 sparse        the small one on a disk of 2 TiB
 offsite       uploads of the large one, beside plain restic
+uploads       a night of 100 small changes to a remote with 500,000 blobs, beside one run of plain restic
+restores      a restore at 50 ms of latency, beside `restic restore`
 
-It needs QEMU, mke2fs, restic and 10 GiB in TMPDIR. It exits with 1 if a step fails or a copy differs.
+It needs QEMU, mke2fs, restic, openssl and 10 GiB in TMPDIR. It exits with 1 if a step fails or a copy differs.
 """
 
 import argparse
@@ -19,9 +21,11 @@ from pathlib import Path
 
 import offsite
 import processes
+import remote_scale
 from bench import HEADER, Bench
 
 CASES = ["small", "sparse", "large"]
+REMOTE_CASES = {"offsite": offsite.measure, "uploads": remote_scale.uploads, "restores": remote_scale.restores}
 SPARSE_MIB = 2 << 20
 BACKUP = "gnt backup export -n node3 --incremental a"
 IMPORT = "gnt backup import -t file -n node2 --src-node node3 --src-dir a -o none --no-start b"
@@ -120,19 +124,20 @@ def summarize(rows):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--case", action="append", choices=[*CASES, "offsite"], help="may be repeated; by default all")
+    parser.add_argument("--case", action="append", choices=[*CASES, *REMOTE_CASES], help="repeatable; by default all")
+    parser.add_argument("--restic", type=Path, help="the restic to use instead of the installed one")
     parser.add_argument("--programs", type=Path, default="target/release", help="the directory of Muster's programs")
     parser.add_argument("--json", type=Path, help="also write all figures to this file")
     arguments = parser.parse_args()
     processes.become_reaper()
-    bench = Bench(Path(tempfile.mkdtemp(prefix="bench")), arguments.programs.resolve())
+    bench = Bench(Path(tempfile.mkdtemp(prefix="bench")), arguments.programs.resolve(), arguments.restic)
     # Guests run as users of their own.
     bench.work.chmod(0o755)
     print(bench.run("qemu-img --version").splitlines()[0], HEADER, sep="\n")
     try:
-        for case in arguments.case or [*CASES, "offsite"]:
-            if case == "offsite":
-                offsite.measure(bench)
+        for case in arguments.case or [*CASES, *REMOTE_CASES]:
+            if case in REMOTE_CASES:
+                REMOTE_CASES[case](bench)
             else:
                 measure(bench, case)
     finally:

@@ -23,9 +23,13 @@ def files(path):
 
 
 class Bench:
-    def __init__(self, work, programs):
-        self.work, self.rows = work, {}
+    def __init__(self, work, programs, restic=None):
+        self.work, self.rows, self.restic = work, {}, restic and restic.resolve()
         self.env = dict(os.environ, PATH=f"{programs}:{os.environ['PATH']}:/usr/sbin:/sbin")
+        if self.restic:
+            (work / "bin").mkdir()
+            (work / "bin/restic").symlink_to(self.restic)
+            self.env["PATH"] = f"{work}/bin:{self.env['PATH']}"
 
     def run(self, line):
         done = subprocess.run(
@@ -78,6 +82,9 @@ class Bench:
             self.run(f"muster-devcluster up --dir {self.work}/c --nodes 3 --hypervisor qemu")
             variables = self.run("bash -c '. c/env && env -0'").split("\0")
             self.env.update(it.split("=", 1) for it in variables if "=" in it)
+            for node in ("node1", "node2", "node3") if self.restic else ():
+                self.run(f"sed -i '1i restic_program = \"{self.restic}\"' c/{node}/noded.toml")
+                self.run(f"muster-devcluster kill {node} && muster-devcluster start {node} && gnt node list --live")
             self.run("gnt cluster modify --ipolicy-disk-ratio 1000 --ipolicy-vcpu-ratio 100")
             yield
         finally:
