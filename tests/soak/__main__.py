@@ -62,6 +62,9 @@ async def play(soak, deadline):
             await repair.settle(soak)
             if time.monotonic() > deadline:
                 break
+            # A new limit makes the master delete archived jobs, while the next round's faults begin.
+            await soak.cluster.insist("job autoarchive 20s")
+            await soak.cluster.insist(f"cluster modify --upkeep delete_jobs_above={1 + number % 2}M")
         watcher.cancel()
 
 
