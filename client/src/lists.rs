@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_proto::v1::{Job, ListJobsRequest};
+use muster_proto::v1::{ExportInfo, Job, ListExportsRequest, ListJobsRequest};
 use tonic::Status;
 
 use crate::{Master, ask};
@@ -31,6 +31,31 @@ pub async fn jobs(master: &Master, wanted: ListJobsRequest) -> Result<Vec<Job>, 
         match response.next_page {
             Some(page) => request.page = Some(page),
             None => return Ok(jobs.into_values().collect()),
+        }
+    }
+}
+
+/// Returns the backups on nodes that match a request. The request's own limit and page are ignored.
+///
+/// # Errors
+/// What the master answered, or why it did not.
+pub async fn exports(master: &Master, wanted: ListExportsRequest) -> Result<Vec<ExportInfo>, Status> {
+    let (mut exports, mut request) = (Vec::new(), ListExportsRequest { limit: PAGE, page: None, ..wanted });
+    loop {
+        let list = |master: Master| {
+            let request = request.clone();
+            async move { master.queries().list_exports(request).await }
+        };
+        let response = ask(master, list).await?;
+        // An older master does not filter.
+        exports.extend(response.exports.into_iter().filter(|it| {
+            let is_named = |name: &String| it.instance == *name || it.owner.as_ref() == Some(name);
+            (!request.removed || (it.owner_uuid.is_some() && it.owner.is_none()))
+                && request.instance.as_ref().is_none_or(is_named)
+        }));
+        request.page = response.next_page;
+        if request.page.is_none() {
+            return Ok(exports);
         }
     }
 }

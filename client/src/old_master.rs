@@ -147,7 +147,7 @@ async fn translated(master: &Master, mut request: SubmitRequest) -> Result<Submi
         }
         // The console always names the UUID.
         Some(Operation::BackupRemove(op)) if op.uuid.is_some() && is_old(master).await? => {
-            let wanted = ListExportsRequest { nodes: vec![op.node.clone()] };
+            let wanted = ListExportsRequest { nodes: vec![op.node.clone()], ..Default::default() };
             if is_uuid_implied(op, &answer(master.queries().list_exports(wanted)).await?.exports) {
                 op.uuid = None;
             }

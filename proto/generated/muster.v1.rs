@@ -17594,16 +17594,32 @@ pub struct MirrorInfo {
     #[prost(string, tag = "9")]
     pub volume: ::prost::alloc::string::String,
 }
+/// An export must match every field that is set. A master before 0.4.0 knows only `nodes`, and returns all in one response.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListExportsRequest {
     /// Only those on these nodes.
     #[prost(string, repeated, tag = "1")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only those whose instance was removed.
+    #[prost(bool, tag = "2")]
+    pub removed: bool,
+    /// Only those that were made under this name, or belong to the instance that has it now.
+    #[prost(string, optional, tag = "3")]
+    pub instance: ::core::option::Option<::prost::alloc::string::String>,
+    /// A page ends after so many, and the rest of the last one's chain of generations; 0 for no limit.
+    #[prost(uint32, tag = "4")]
+    pub limit: u32,
+    /// The next_page of the previous response.
+    #[prost(string, optional, tag = "5")]
+    pub page: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListExportsResponse {
     #[prost(message, repeated, tag = "1")]
     pub exports: ::prost::alloc::vec::Vec<ExportInfo>,
+    /// Set if the limit has left out others.
+    #[prost(string, optional, tag = "2")]
+    pub next_page: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExportInfo {

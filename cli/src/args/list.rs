@@ -201,6 +201,9 @@ pub(crate) enum BackupQuery {
         /// Only exports on this node; may be repeated
         #[arg(long = "node", short = 'n', value_name = "NODE", value_parser = values::node, num_args = 1)]
         nodes: Vec<NodeName>,
+        /// Only the backups of removed instances
+        #[arg(long)]
+        removed: bool,
         #[command(flatten)]
         project: ProjectFilter,
         #[command(flatten)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use muster_client::{Master, answer};
+use muster_client::Master;
 use muster_core::{
     names::{InstanceName, NodeName},
     ops::{
@@ -83,7 +83,11 @@ pub(super) async fn run(connection: &ConnectionFlags, mut verb: BackupVerb) -> R
 /// The exports on these nodes; on all where none is named.
 async fn exports(connection: &ConnectionFlags, nodes: Vec<NodeName>) -> Result<Vec<ExportInfo>, Failure> {
     let master = Master::connect(connection).await?;
-    Ok(answer(master.queries().list_exports(ListExportsRequest { nodes: texts(nodes) })).await?.exports)
+    Ok(muster_client::lists::exports(
+        &master,
+        ListExportsRequest { nodes: texts(nodes), ..Default::default() },
+    )
+    .await?)
 }
 
 /// Iterates over the names that find an export: its own, and the present one of its owner.

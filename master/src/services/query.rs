@@ -2,6 +2,7 @@
 
 mod agents;
 pub(super) mod disk_space;
+mod exports;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -171,12 +172,9 @@ impl QueryService for Queries {
     ) -> Result<Response<v1::ListExportsResponse>, Status> {
         let call = ClientRequest::of(&request)?;
         let cluster = call.cluster_with_backups()?;
-        let wanted = request.into_inner().nodes;
-        let nodes: Vec<&NodeName> =
-            nodes_named(&cluster, &wanted)?.into_iter().map(|node| &node.name).collect();
-        let exports = cluster.exports.values().filter(|export| nodes.contains(&&export.node));
-        let exports = muster_proto::convert::backup::export_infos(&cluster, exports);
-        Ok(Response::new(v1::ListExportsResponse { exports }))
+        let wanted = request.into_inner();
+        let nodes = nodes_named(&cluster, &wanted.nodes)?.into_iter().map(|node| &node.name).collect();
+        exports::list(&cluster, &nodes, &wanted).map(Response::new)
     }
 
     async fn list_groups(

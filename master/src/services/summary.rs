@@ -144,6 +144,6 @@ impl SummaryService for Summaries {
             }
             export_infos(&cluster, newest.into_values())
         };
-        Ok(Response::new(v1::ListExportsResponse { exports }))
+        Ok(Response::new(v1::ListExportsResponse { exports, next_page: None }))
     }
 }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use muster_proto::v1::{JobStatus, ListJobsRequest, ListJobsResponse, job_service_client::JobServiceClient};
+use muster_proto::v1::{
+    JobStatus, ListExportsRequest, ListJobsRequest, ListJobsResponse, job_service_client::JobServiceClient,
+    query_service_client::QueryServiceClient,
+};
 use muster_tests::rpc;
 
 use crate::{backups::list, harness::cluster::Cluster};
@@ -35,4 +38,33 @@ fn jobs_come_in_pages_with_the_unfinished_ones_first_and_the_master_filters_them
     assert_eq!(ask(&cluster, ListJobsRequest { statuses, ..all }).0, [first + 1]);
     assert_eq!(list(&cluster, "job list --error --pending", "id"), format!("{} {waiting}", first + 1));
     assert_eq!(list(&cluster, &format!("job list --finished {waiting} 1"), "id"), "1");
+}
+
+#[test]
+fn backups_come_in_pages_of_whole_chains_and_the_master_filters_them() {
+    let cluster = Cluster::up(1);
+    for name in ["web1", "web2", "web3"] {
+        cluster.ok(&format!("instance add -t file -n node1 -s 1M -o none --no-nics --no-start {name}"));
+        (0..2).for_each(|_| drop(cluster.ok(&format!("backup export -n node1 --incremental {name}"))));
+    }
+    let ask = |request: ListExportsRequest| {
+        let call = |channel| async move { QueryServiceClient::new(channel).list_exports(request).await };
+        rpc::call(&cluster.socket(), Duration::from_secs(60), call).map(tonic::Response::into_inner)
+    };
+    let first = ask(ListExportsRequest { limit: 3, ..Default::default() }).unwrap();
+    let second = ask(ListExportsRequest { limit: 3, page: first.next_page, ..Default::default() }).unwrap();
+    assert_eq!((first.exports.len(), second.next_page), (4, None));
+    let mut paged = [first.exports, second.exports].concat();
+    paged.sort_by_key(|it| it.uuid.clone());
+    assert_eq!(paged, cluster.exports());
+    assert!(ask(ListExportsRequest { page: Some("2".to_owned()), ..Default::default() }).is_err());
+
+    cluster.ok("instance rename web1 shop1");
+    cluster.ok("instance remove -f web2");
+    let names = |request| Vec::from_iter(ask(request).unwrap().exports.into_iter().map(|it| it.instance));
+    assert_eq!(
+        names(ListExportsRequest { instance: Some("shop1".to_owned()), ..Default::default() }),
+        ["web1"; 2]
+    );
+    assert_eq!(names(ListExportsRequest { removed: true, ..Default::default() }), ["web2"; 2]);
 }

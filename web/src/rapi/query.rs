@@ -1,7 +1,7 @@
 //! The remote API's queries: any of Ganeti's fields for each kind of object, in any order.
 
 use muster_client::{
-    ask as ask_master, fields,
+    fields,
     filter::{self, Filter, FilterError, Unit},
 };
 use muster_proto::v1::ListExportsRequest;
@@ -145,10 +145,7 @@ fn bad_filter(error: FilterError) -> Refusal {
 }
 
 async fn exports(ask: &ApiRequest) -> Result<Vec<Value>, Refusal> {
-    let list = |master: muster_client::Master| async move {
-        master.queries().list_exports(ListExportsRequest::default()).await
-    };
-    let exports = ask_master(&ask.master, list).await?.exports;
+    let exports = muster_client::lists::exports(&ask.master, ListExportsRequest::default()).await?;
     Ok(exports.into_iter().map(|export| json!({ "export": export.instance, "node": export.node })).collect())
 }
 

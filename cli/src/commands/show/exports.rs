@@ -1,6 +1,6 @@
 //! `gnt-backup list` and `list-fields`.
 
-use muster_client::{answer, filter::natural_order};
+use muster_client::{filter::natural_order, lists};
 use muster_proto::v1::ListExportsRequest;
 
 use super::listing::Listing;
@@ -19,10 +19,10 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: BackupQuery) -> Res
         own: render::OWN,
     };
     match query {
-        BackupQuery::List { nodes, project, mut list } => {
+        BackupQuery::List { nodes, removed, project, mut list } => {
             let (master, mut selection) = table.open(connection, &list, &[]).await?;
-            let request = ListExportsRequest { nodes: texts(nodes) };
-            let mut exports = answer(master.queries().list_exports(request)).await?.exports;
+            let request = ListExportsRequest { nodes: texts(nodes), removed, ..Default::default() };
+            let mut exports = lists::exports(&master, request).await?;
             project::retain(&master, &project, &mut exports, |it| &it.project).await?;
             let added = list.output.as_deref().map_or(Some(""), |fields| fields.strip_prefix('+'));
             if let Some(added) =

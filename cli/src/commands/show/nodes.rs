@@ -82,8 +82,8 @@ pub(crate) async fn run(connection: &ConnectionFlags, query: NodeQuery) -> Resul
                 return print_json(&one_or_array(rows.iter().map(node_info::json).collect(), named));
             }
             let instances = answer(master.queries().list_instances(ListInstancesRequest::default())).await?;
-            let exports = answer(master.queries().list_exports(ListExportsRequest::default())).await?;
-            let names = node_info::names(&instances.instances, &exports.exports);
+            let exports = muster_client::lists::exports(&master, ListExportsRequest::default()).await?;
+            let names = node_info::names(&instances.instances, &exports);
             print(&Yaml::list(rows.iter().map(|node| node_info::yaml(node, &names))).render())
         }
     }
