@@ -64,6 +64,7 @@ mod long {
             }
             newest = night(&cluster, day, step.try_into().unwrap());
             sizes.push(size(&cluster));
+            println!("day {day}: {:?} records and pages", size(&cluster));
         }
 
         cluster.ok("instance start db1");
@@ -80,7 +81,6 @@ mod long {
 
         // Renewals make some steps larger than others, so the last year is compared with the largest of the others.
         let (earlier, last_year) = sizes.split_at(sizes.len() - 5);
-        println!("records and pages after each step: {sizes:?}");
         let most =
             |sizes: &[(u32, u32)]| sizes.iter().fold((0, 0), |all, it| (all.0.max(it.0), all.1.max(it.1)));
         assert!(most(last_year).0 <= most(earlier).0 && most(last_year).1 <= most(earlier).1, "{sizes:?}");

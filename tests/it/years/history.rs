@@ -33,7 +33,7 @@ fn jobs_are_archived_by_the_clock_but_deleted_only_by_the_days_that_the_master_h
     let is_listed = |job: u64| cluster.jobs().iter().any(|it| it.id == job);
 
     cluster.go_to(4);
-    cluster.until("backup status", |said| said.contains(" ok "));
+    cluster.until("backup schedule status", |said| said.contains(" ok "));
     let backup = cluster.jobs().iter().find(|it| it.op_id == "OP_BACKUP_EXPORT").unwrap().id;
     assert!(is_listed(old));
     cluster.go_to(3000);

@@ -20,11 +20,14 @@ fn generations_of_removed_instances_go_after_their_retention_and_nothing_else_do
     }
     cluster.ok("backup export -n node1 --incremental template");
     cluster.ok("backup export -n node1 template");
-    cluster.ok("instance remove -f back gone template");
+    for name in ["back", "gone", "template"] {
+        cluster.ok(&format!("instance remove -f {name}"));
+    }
     add(&cluster, "gone", "--incremental");
     cluster
         .ok("cluster verify")
         .says(&["the backups of 3 removed instances take", "delete_removed_backups_after"]);
+    assert_eq!(list(&cluster, "backup list --removed", "export"), "back gone template template template");
     cluster.live(3);
     cluster.ok("cluster modify --upkeep delete_removed_backups_after=3d");
     cluster.ok("cluster verify").does_not_say("removed instances");
