@@ -1,6 +1,6 @@
-"""Compares a cluster that has a year of a large site's jobs with a new one. See docs/reference/performance.md, "History".
+"""Compares a cluster that has a year of a large site's jobs with a new one. See docs/reference/performance-ageing.md.
 
-The jobs are copies of a real backup's. It needs 10 KiB in TMPDIR for each job on each of three master candidates.
+The jobs are copies of a real backup's. It needs 14 KiB in TMPDIR for each job on each of three master candidates.
 """
 
 import argparse
@@ -96,12 +96,12 @@ class Cluster:
         os.sync()
         self.control_all(*(f"start {it}" for it in MASTERS.values()))
 
-    def master_peak_mib(self) -> float:
+    def master_mib(self, field: str) -> float:
         config = str(self.dir / self.gnt("cluster getmaster") / "masterd.toml").encode()
         for process in Path("/proc").glob("[0-9]*"):
             try:
                 if (process / "exe").resolve().name == "muster-masterd" and config in (process / "cmdline").read_bytes():
-                    return int(re.findall(r"VmHWM:\s*(\d+)", (process / "status").read_text())[0]) / 1024
+                    return int(re.findall(rf"{field}:\s*(\d+)", (process / "status").read_text())[0]) / 1024
             except OSError:
                 continue
         raise SystemExit("the master's process was not found")
@@ -118,7 +118,8 @@ class Cluster:
         newest = self.gnt("job list --no-headers -o id").split()[-1]
         figures["gnt-job list of one job, s"] = self.timed(f"job list {newest}")
         figures["gnt-job list, s"] = self.timed("job list")
-        figures["master's peak memory, MiB"] = self.master_peak_mib()
+        figures["master's peak memory, MiB"] = self.master_mib("VmHWM")
+        figures["without its program, MiB"] = self.master_mib("RssAnon")
         return figures
 
 
@@ -126,7 +127,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--programs", type=Path, default=Path("target/release"))
     parser.add_argument("--jobs", type=int, default=365_000)
-    parser.add_argument("--rounds", type=int, default=15)
+    parser.add_argument("--rounds", type=int, default=9)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as work:
         new, old = (Cluster(Path(work) / name, arguments.programs.resolve()) for name in ("new", "old"))
