@@ -18,6 +18,8 @@ REFUSALS = ("does not show which", "cannot be reordered", "cannot shrink", "set 
 SETS = ("tags", "reserved")
 USER_DATA = ["#cloud-config\n" + "#\n" * lines for lines in (1, 2)]
 HV_PARAMS = {"cpu_type": ["max", "qemu64"], "boot_order": ["network", "disk"]}
+# Those of the values above that an instance inherits. They match without an override, so none is added.
+INHERITED = {("boot_order", "disk")}
 
 
 def size_of(user_data):
@@ -255,7 +257,9 @@ def check_change(before, after, old, new):
         elif field.endswith("_params"):
             maps = [value or {} for value in values]
             for key in set().union(*maps):
-                check_value(key, *[None if it.get(key) == "default" else it.get(key) for it in maps])
+                was, wanted, had, has = (None if it.get(key) == "default" else it.get(key) for it in maps)
+                if not (had is None and has is None and (key, wanted) in INHERITED):
+                    check_value(key, was, wanted, had, has)
         elif field == "user_data":
             check_value(field, size_of(values[0]), size_of(values[1]), *values[2:])
         elif field in SETS:
