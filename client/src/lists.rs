@@ -13,7 +13,7 @@ const PAGE: u32 = 2_000;
 /// Returns the jobs that are not archived and match a request, by ID. The request's own limit and page are ignored.
 ///
 /// # Errors
-/// What the master answered, or why it did not.
+/// If the master refuses the request, or does not respond.
 pub async fn jobs(master: &Master, wanted: ListJobsRequest) -> Result<Vec<Job>, Status> {
     let (mut jobs, mut request) = (BTreeMap::new(), ListJobsRequest { limit: PAGE, page: None, ..wanted });
     loop {
@@ -38,7 +38,7 @@ pub async fn jobs(master: &Master, wanted: ListJobsRequest) -> Result<Vec<Job>, 
 /// Returns the backups on nodes that match a request. The request's own limit and page are ignored.
 ///
 /// # Errors
-/// What the master answered, or why it did not.
+/// If the master refuses the request, or does not respond.
 pub async fn exports(master: &Master, wanted: ListExportsRequest) -> Result<Vec<ExportInfo>, Status> {
     let (mut exports, mut request) = (Vec::new(), ListExportsRequest { limit: PAGE, page: None, ..wanted });
     loop {

@@ -71,7 +71,7 @@ fn finished_page(
     (jobs, next_page)
 }
 
-/// What a waiting job waits for.
+/// Returns the reason why a job waits.
 pub(super) fn reason<'a>(job: &Job, waiting: &'a Waiting) -> Option<&'a WaitReason> {
     waiting.get(&job.id()).and_then(Option::as_ref)
 }

@@ -1,5 +1,5 @@
-//! What the checks of expiry need beside the configuration: which API tokens are in use, and the dates of the web consoles'
-//! certificates.
+//! The inputs of the expiry checks that are not in the configuration: the last use of each API token, and the dates of the
+//! web consoles' certificates.
 
 use std::{
     collections::BTreeMap,

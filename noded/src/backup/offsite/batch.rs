@@ -34,7 +34,7 @@ const POLL_PERIOD: Duration = Duration::from_millis(100);
 
 static QUEUES: Mutex<Vec<Queue>> = Mutex::new(Vec::new());
 
-/// What the uploads in one run of restic must agree on.
+/// The settings that all uploads in one run of restic share.
 #[derive(Clone, PartialEq, Eq)]
 struct Key {
     batch: Batch,
