@@ -18,6 +18,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use crate::{
     devices::Mac,
@@ -166,6 +167,13 @@ impl Locks {
         self.0.is_empty()
     }
 
+    /// Keeps the locks whose names pass a test.
+    #[must_use]
+    pub fn only(mut self, is_kept: impl Fn(&str) -> bool) -> Self {
+        self.0.retain(|name, _| is_kept(name));
+        self
+    }
+
     /// Names and modes, by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, LockMode)> {
         self.0.iter().map(|(name, mode)| (name.as_str(), *mode))
@@ -182,6 +190,8 @@ pub enum Slot {
     Repair,
     /// One of those that may be at work on this node's instances.
     Node(NodeName),
+    /// One of those two kinds, for a member of this project.
+    Team(Uuid, Option<NodeName>),
 }
 
 /// The lock that a job is waiting for.
@@ -275,14 +285,21 @@ impl LockTable {
         self.jobs.insert(job, Place { rank, locks, slot, blocked, granted: false });
     }
 
-    /// Gives its locks to a job that nothing holds up any more and for which there is a slot: by priority, then first come first
-    /// served.
-    pub fn grant(&mut self, has_room: impl Fn(&Slot) -> bool) -> Option<u64> {
-        let first = self.ready.iter().filter(|(slot, _)| has_room(slot));
-        let first = first.filter_map(|(_, queue)| queue.first_key_value()).min();
-        let job = *first?.1;
+    /// Gives its locks to a job that nothing holds up any more. `load` is `None` for a slot that is not free. Jobs go by
+    /// priority, then by the lowest load, and then first come first served.
+    pub fn grant_by_load(&mut self, load: impl Fn(&Slot) -> Option<usize>) -> Option<u64> {
+        let heads = self.ready.iter().filter_map(|(slot, queue)| {
+            let (rank, job) = queue.first_key_value()?;
+            Some((rank.waiting, load(slot)?, rank.sequence, *job))
+        });
+        let (.., job) = heads.min()?;
         self.make_holder(job);
         Some(job)
+    }
+
+    /// Does the same without regard to load.
+    pub fn grant(&mut self, has_room: impl Fn(&Slot) -> bool) -> Option<u64> {
+        self.grant_by_load(|slot| has_room(slot).then_some(0))
     }
 
     fn make_holder(&mut self, job: u64) {
@@ -327,6 +344,26 @@ impl LockTable {
         }
         place.slot = slot;
         true
+    }
+
+    /// Replaces the locks of a holder with more, ahead of all who wait for them. No other holder may conflict.
+    pub fn seize(&mut self, job: u64, locks: Locks) {
+        let Place { rank, slot, .. } = self.jobs[&job].clone();
+        self.release(job);
+        self.enqueue(job, rank, locks, slot);
+        self.make_holder(job);
+    }
+
+    /// Makes a holder wait for more locks, in the place that its first request had.
+    pub fn requeue(&mut self, job: u64, priority: i8, locks: Locks) {
+        let Place { rank, slot, .. } = self.jobs[&job].clone();
+        self.release(job);
+        self.enqueue(job, Rank { waiting: Some(priority), ..rank }, locks, slot);
+    }
+
+    /// Returns the locks that a job holds or waits for.
+    pub fn locks_of(&self, job: u64) -> &Locks {
+        &self.jobs[&job].locks
     }
 
     /// Gives up what a job holds or waits for.

@@ -42,7 +42,11 @@ impl Engine {
                 return;
             }
             if let Some(job) = self.grant_next() {
-                self.begin(job, now);
+                match self.complete_locks(job) {
+                    Ok(true) => self.begin(job, now),
+                    Ok(false) => {}
+                    Err(refusal) => self.refuse(job, &refusal, now),
+                }
             } else if !self.interrupt_backup(now) {
                 return;
             }

@@ -62,6 +62,7 @@ mod redelivery;
 mod rerun;
 mod slots;
 mod steps;
+mod team_locks;
 mod workflow;
 
 use std::{
@@ -112,6 +113,8 @@ use crate::{
 pub const RUNNING_MAX: usize = 20;
 /// The same of one node's instances: a node that never answers leaves room for the others.
 pub const RUNNING_ON_NODE_MAX: usize = 10;
+/// The jobs that the members of one project can run whatever others do.
+pub const RUNNING_SHARE: usize = 4;
 /// Jobs that are not over; more are refused.
 pub const QUEUED_MAX: usize = 10_000;
 /// So many more are taken from admins, who can't help otherwise when others have filled the queue.

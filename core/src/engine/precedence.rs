@@ -66,8 +66,8 @@ impl Engine {
     pub(super) fn grant_next(&mut self) -> Option<u64> {
         let taken = self.taken_slots();
         let is_copy = |id| self.jobs[&id].submission.op.properties().is_copy;
-        let in_order = self.locks.grant(|slot| taken.leave_room(slot));
-        in_order.or_else(|| self.locks.grant_overtaking(|slot| taken.leave_room(slot), is_copy))
+        let in_order = self.locks.grant_by_load(|slot| taken.load(slot));
+        in_order.or_else(|| self.locks.grant_overtaking(|slot| taken.load(slot).is_some(), is_copy))
     }
 
     /// Interrupts one backup for whose locks a restart or recovery waits, and returns whether there was one.

@@ -44,7 +44,7 @@ impl Engine {
     pub(super) fn confine(&self, id: u64, cluster: &Cluster) -> Result<Option<Cluster>, Refusal> {
         let submission = &self.jobs[&id].submission;
         let (op, context) = (&submission.op, &submission.context);
-        let Some(project) = context.project.as_ref().filter(|_| context.is_confined) else { return Ok(None) };
+        let Some(project) = context.confined_to() else { return Ok(None) };
         if cluster.project(project.uuid).is_none() {
             return Err(Refusal::not_found(format!("project {} has been removed", project.name))
                 .about("project", &project.name));

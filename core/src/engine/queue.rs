@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Engine, JobError, JobPhase, Level, LogEntry, Now, Outcome, Status};
 use crate::{
-    locks::{LockWait, Locks, Slot},
+    locks::{LockWait, Locks},
     names::NodeName,
     refusal::Refusal,
 };
@@ -196,7 +196,7 @@ impl Engine {
 
     pub(super) fn queue_for_locks(&mut self, id: u64, now: Now) {
         let submission = &self.jobs[&id].submission;
-        let (priority, locks) = (submission.priority.value(), submission.locks());
+        let (priority, locks) = (submission.priority.value(), self.own_locks(submission));
         let slot = self.slot(submission, &locks);
         if submission.interrupts_backups() {
             self.interrupters.insert(id);
@@ -246,8 +246,9 @@ impl Engine {
         match self.locks.waits_for_slot(id)? {
             _ if self.paused => Some(WaitReason::Paused),
             _ if self.too_many_are_ending() => Some(WaitReason::EndHooks),
-            Slot::Node(node) if self.taken_slots().are_all_of(node) => Some(WaitReason::Node(node.clone())),
-            Slot::Node(_) | Slot::Any | Slot::Repair | Slot::Free => None,
+            slot => {
+                slot.node().filter(|node| self.taken_slots().are_all_of(node)).cloned().map(WaitReason::Node)
+            }
         }
     }
 

@@ -82,7 +82,11 @@ impl Engine {
         }
         // Holders first: their locks never conflicted, so all are granted at once.
         for (id, priority, locks) in holders {
-            let slot = engine.slot(&engine.jobs[&id].submission, &locks);
+            let submission = &engine.jobs[&id].submission;
+            // A team's description may run without the lock of its name.
+            let locks =
+                if submission.op.described_name().is_some() { engine.own_locks(submission) } else { locks };
+            let slot = engine.slot(submission, &locks);
             engine.locks.request(id, priority, locks, slot);
         }
         while engine.locks.grant(|_| true).is_some() {}

@@ -1,15 +1,23 @@
 //! Limits on concurrent jobs. Instance jobs are limited in total and per node. Node and cluster jobs wait only for their
 //! locks, because they are the remedy when one node stalls all other jobs. The master's repairs have slots of their own,
 //! which long copies cannot fill.
+//!
+//! The members of each project form a *party*, and all other callers form one more. A party can always run [`RUNNING_SHARE`]
+//! jobs, even beyond the limits, and a free slot goes to the party that runs the fewest.
 
 use std::collections::BTreeMap;
 
-use super::{Engine, RUNNING_MAX, RUNNING_ON_NODE_MAX, Submission};
+use uuid::Uuid;
+
+use super::{Engine, RUNNING_MAX, RUNNING_ON_NODE_MAX, RUNNING_SHARE, Submission};
 use crate::{
     locks::{LockMode, Locks, Slot},
     names::{InstanceName, NodeName},
     ops::ObjectKind,
 };
+
+/// Bounds the shares of many projects.
+const RUNNING_WITH_SHARES_MAX: usize = 10 * RUNNING_MAX;
 
 /// The number of running jobs.
 #[derive(Debug, Default)]
@@ -17,16 +25,37 @@ pub(super) struct TakenSlots {
     all: usize,
     repairs: usize,
     on_nodes: BTreeMap<NodeName, usize>,
+    of_parties: BTreeMap<Option<Uuid>, usize>,
+}
+
+impl Slot {
+    pub(super) fn node(&self) -> Option<&NodeName> {
+        match self {
+            Slot::Node(node) => Some(node),
+            Slot::Team(_, node) => node.as_ref(),
+            Slot::Free | Slot::Any | Slot::Repair => None,
+        }
+    }
+
+    fn party(&self) -> Option<Uuid> {
+        if let Slot::Team(project, _) = self { Some(*project) } else { None }
+    }
 }
 
 impl TakenSlots {
-    pub(super) fn leave_room(&self, slot: &Slot) -> bool {
-        match slot {
+    /// Returns the number of jobs that the slot's party runs, or `None` if the slot is not free.
+    pub(super) fn load(&self, slot: &Slot) -> Option<usize> {
+        let running = self.of_parties.get(&slot.party()).copied().unwrap_or(0);
+        let is_free = match slot {
             Slot::Free => true,
             Slot::Repair => self.repairs < RUNNING_MAX,
-            Slot::Any => self.all < RUNNING_MAX,
-            Slot::Node(node) => self.all < RUNNING_MAX && !self.are_all_of(node),
-        }
+            Slot::Any | Slot::Node(_) | Slot::Team(..) => {
+                let is_within_limits =
+                    self.all < RUNNING_MAX && slot.node().is_none_or(|node| !self.are_all_of(node));
+                is_within_limits || (running < RUNNING_SHARE && self.all < RUNNING_WITH_SHARES_MAX)
+            }
+        };
+        is_free.then_some(running)
     }
 
     /// Whether a node has as many as it may.
@@ -43,10 +72,12 @@ impl Engine {
             match slot {
                 Slot::Free => {}
                 Slot::Repair => taken.repairs += 1,
-                Slot::Any => taken.all += 1,
-                Slot::Node(node) => {
+                Slot::Any | Slot::Node(_) | Slot::Team(..) => {
                     taken.all += 1;
-                    *taken.on_nodes.entry(node.clone()).or_default() += 1;
+                    *taken.of_parties.entry(slot.party()).or_default() += 1;
+                    if let Some(node) = slot.node() {
+                        *taken.on_nodes.entry(node.clone()).or_default() += 1;
+                    }
                 }
             }
         }
@@ -55,6 +86,11 @@ impl Engine {
 
     /// What an operation needs besides its locks.
     pub(super) fn slot(&self, job: &Submission, locks: &Locks) -> Slot {
+        if let Some(project) = job.context.confined_to()
+            && (job.op.row().object == ObjectKind::Instance || job.op.properties().is_copy)
+        {
+            return Slot::Team(project.uuid, self.node_of(locks));
+        }
         let is_bounded = locks.is_empty() || locks.iter().any(|(_, mode)| mode == LockMode::Exclusive);
         match job.op.row().object {
             // It mostly waits for a lease to expire. The master limits how many it submits.

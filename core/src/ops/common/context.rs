@@ -96,6 +96,11 @@ pub struct SubmitContext {
 }
 
 impl SubmitContext {
+    /// Returns the project to which the job's caller is confined.
+    pub fn confined_to(&self) -> Option<&ProjectRef> {
+        self.project.as_ref().filter(|_| self.is_confined)
+    }
+
     /// Derives a UUID from the seed. Position 0 is the seed itself.
     pub fn uuid(&self, position: usize) -> Uuid {
         if position == 0 { self.seed } else { Uuid::new_v5(&self.seed, position.to_string().as_bytes()) }

@@ -23,7 +23,7 @@ impl Op {
         if self.required_role() == RequiredRole::Admin {
             return Err(Denial::Forbidden(format!("this {} requires the role admin", self.title())));
         }
-        let Some(own) = given.context.project.as_ref().filter(|_| given.context.is_confined) else {
+        let Some(own) = given.context.confined_to() else {
             return Ok(());
         };
         let project = given.cluster.project(own.uuid).ok_or_else(|| forbidden(&self.title()))?;
