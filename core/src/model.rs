@@ -58,6 +58,7 @@ pub use self::{
 };
 pub use by_node::InstancesByNode;
 pub use main_pools::MainPools;
+pub use visibility::FOREIGN_INSTANCE;
 
 /// The cluster configuration. Cloning is cheap, because large collections are shared.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

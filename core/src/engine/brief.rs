@@ -25,6 +25,9 @@ pub struct JobBrief {
     pub caller: Option<Arc<Caller>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<ProjectRef>,
+    /// See [`SubmitContext::spans_projects`](crate::ops::SubmitContext::spans_projects).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spans_projects: bool,
     pub reason: String,
     pub dry_run: bool,
     pub request_id: String,
@@ -72,6 +75,7 @@ impl Job {
             user: submission.user.clone(),
             caller: submission.context.caller.clone(),
             project: submission.context.project.clone(),
+            spans_projects: submission.context.spans_projects,
             reason: submission.reason.clone(),
             dry_run: submission.dry_run,
             request_id: submission.request_id.clone(),

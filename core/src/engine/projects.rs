@@ -31,12 +31,12 @@ impl Engine {
     /// Records the present project of a job's instance. A confined job keeps the one in which it was authorized.
     pub(super) fn note_project(&mut self, id: u64) {
         let submission = &self.jobs[&id].submission;
-        if !submission.context.is_confined
-            && let Some(project) =
-                self.cluster.as_ref().and_then(|it| submission.op.project(it)).map(Project::to_ref)
-        {
-            self.job_mut(id).submission.context.project = Some(project);
-        }
+        let Some(cluster) = self.cluster.as_ref().filter(|_| !submission.context.is_confined) else { return };
+        let Some(project) = submission.op.project(cluster).map(Project::to_ref) else { return };
+        let spans_projects = submission.op.source_projects(cluster).iter().any(|it| *it != project.uuid);
+        let context = &mut self.job_mut(id).submission.context;
+        context.project = Some(project);
+        context.spans_projects |= spans_projects;
     }
 
     /// Checks that a confined job's names still belong to its project. If it reads backups, returns a configuration

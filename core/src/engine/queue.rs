@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Engine, JobError, JobPhase, Level, LogEntry, Now, Outcome, Status};
 use crate::{
-    locks::{LockWait, Locks},
+    locks::{LockWait, Locks, Slot},
     names::NodeName,
     refusal::Refusal,
 };
@@ -246,9 +246,10 @@ impl Engine {
         match self.locks.waits_for_slot(id)? {
             _ if self.paused => Some(WaitReason::Paused),
             _ if self.too_many_are_ending() => Some(WaitReason::EndHooks),
-            slot => {
+            slot @ (Slot::Node(_) | Slot::Team(..)) => {
                 slot.node().filter(|node| self.taken_slots().are_all_of(node)).cloned().map(WaitReason::Node)
             }
+            Slot::Any | Slot::Repair | Slot::Free => None,
         }
     }
 

@@ -8,7 +8,7 @@ use crate::{
     cloud_init::{CloudInit, SshKey},
     devices::{PORTS_MAX, Slot},
     networks::Network,
-    params::{Layer, NicMode, NicParams, Overrides, resolve},
+    params::{Layer, NicMode, NicParams, Overrides, TagScope, resolve},
     spec::{DiskSpec, GuestSpec, NetworkSpec, NicSpec, SPARE_PORTS, StartParams},
 };
 
@@ -121,8 +121,8 @@ impl GuestSpec {
             machine: None,
             layout: None,
         };
-        // It does not concern the guest, and nodes of earlier releases would refuse it.
-        spec.be.protected = false;
+        // They do not concern the guest, and nodes of earlier releases would refuse them.
+        (spec.be.protected, spec.be.tag_scope) = (false, TagScope::Cluster);
         let iso = |name| cluster.images.get(name).filter(|image| image.is_iso()).map(|image| image.uuid);
         spec.cdrom_images = spec.hv.uploaded_cdroms().map(|name| name.and_then(iso));
         spec.vm_generation_id = spec.hv.vmgenid.then(|| vm_generation_id(instance));

@@ -9,15 +9,21 @@ use uuid::Uuid;
 use super::{Cluster, Export, Instance, Instances};
 use crate::{
     access::{Access, Project, Record, Rights},
-    certificates::ClientRole,
-    names::{InstanceName, ProjectName},
+    names::ProjectName,
     offsite::Offsite,
     refusal::Refusal,
     shared_map::SharedMap,
 };
 
-/// Stands for the name of another project's instance.
-const HIDDEN: &str = "[hidden]";
+/// Stands for an instance whose name a message must not have.
+pub const FOREIGN_INSTANCE: &str = "an instance of another project";
+
+impl Instance {
+    /// Names it in a message about an instance of `project`, whose members may read that whoever has caused it.
+    pub fn named_for(&self, project: Uuid) -> String {
+        if self.project == project { format!("instance {}", self.name) } else { FOREIGN_INSTANCE.to_owned() }
+    }
+}
 
 impl Cluster {
     pub fn projects_of<'a>(&'a self, rights: &Rights) -> impl Iterator<Item = &'a Project> {
@@ -85,17 +91,5 @@ impl Cluster {
             None => export.owner.is_some_and(|owner| owners.contains(&owner)),
         };
         self.exports.values().filter(is_own).map(|export| (export.uuid, export.clone())).collect()
-    }
-
-    /// Removes the names of instances that a caller may not see from a message, except the one that it gave itself.
-    pub fn conceal(&self, rights: &Rights, given: &str, message: &mut String) {
-        let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c);
-        let is_foreign = |instance: &Instance| !rights.allow(Some(instance.project), ClientRole::Reader);
-        let parts = message.split_inclusive(is_separator).flat_map(|part| {
-            let (word, rest) = part.split_at(part.trim_end_matches(is_separator).trim_end_matches('.').len());
-            let named = InstanceName::parse(word).ok().and_then(|name| self.instances.get(&name));
-            [if word != given && named.is_some_and(is_foreign) { HIDDEN } else { word }, rest]
-        });
-        *message = parts.collect();
     }
 }

@@ -8,6 +8,11 @@ choice! {
     OnFailure { None = "none", Restart = "restart", Recover = "recover" }
 }
 
+choice! {
+/// The instances among which an exclusion or together tag counts.
+TagScope { Cluster = "cluster", Project = "project" }
+}
+
 params! {
     /// The resolved backend parameters of an instance.
     BeParams, kind: "backend", others: &[], aliases: &[("memory", &["maxmem", "minmem"])],
@@ -38,6 +43,9 @@ params! {
     required_nodes: Option<NodeFilter> = "", Immediately;
     /// A filter for the nodes that placement prefers as its primary. Ganeti does not have this parameter.
     preferred_nodes: Option<NodeFilter> = "", Immediately;
+    /// With `project`, its exclusion and together tags count only among the instances of its project that have the same
+    /// value. `gnt-cluster init` makes that the cluster's default. Ganeti does not have this parameter.
+    tag_scope: TagScope = "cluster", Immediately;
     /// Refuses removal, reinstallation, rollback, and the removal or recreation of a disk. Ganeti does not have this
     /// parameter.
     protected: bool = "False", Immediately, for_teams;

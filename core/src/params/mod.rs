@@ -31,7 +31,7 @@ mod tests;
 mod upkeep;
 mod value;
 
-pub use be::{BeParams, OnFailure};
+pub use be::{BeParams, OnFailure, TagScope};
 pub use dedicated::{CpuMask, HugePages, MemPath, PciDevices};
 pub use disk::{AccessMode, DiskParams};
 pub use error::ParamError;

@@ -12,13 +12,14 @@ use super::{
     rules::{Change, Severity},
 };
 use crate::{
+    access::DEFAULT_PROJECT,
     devices::DISKS_MAX,
     disk_template::{DiskTemplate, Reach},
     groups::AllocPolicy,
     hooks::PLACE_DIRECTORY,
     ipolicy::{InstancePolicy, Limit},
     model::Cluster,
-    params::{BeParams, Overrides, ParamChange, ParamError, resolve},
+    params::{BeParams, Overrides, ParamChange, ParamError, TagScope, resolve},
     storage::VolumeRequest,
     tags::Tags,
 };
@@ -142,6 +143,8 @@ impl Size {
             auto_balance: self.be.auto_balance,
             is_pinned: false,
             tags: self.tags.clone(),
+            project: DEFAULT_PROJECT,
+            tag_scope: TagScope::Cluster,
             required_nodes: self.be.required_nodes.clone(),
             dedicated: Vec::new(),
             preferred_nodes: self.be.preferred_nodes.clone(),

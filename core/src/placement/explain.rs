@@ -10,7 +10,7 @@ use super::{
     rules::{Change, Severity, Violation},
     usage::{Assignment, Demand},
 };
-use crate::{name_ranges::name_ranges, text};
+use crate::{model::FOREIGN_INSTANCE, name_ranges::name_ranges, text};
 
 /// The nodes that get a line with all their reasons.
 const NEAREST: usize = 3;
@@ -105,22 +105,27 @@ impl Model {
         )
     }
 
+    /// Names another instance that has a tag, and its primary node. One of the same project is preferred.
+    fn mate(&self, guest: &Guest, tag: usize, is_place: impl Fn(usize) -> bool) -> (&str, &str) {
+        let mates = self.entries.iter().filter(|it| {
+            let mut tags = it.demand.rules.iter().flat_map(|rules| &rules.tags);
+            it.guest.name != guest.name && is_place(it.at.primary) && tags.any(|(own, _)| *own == tag)
+        });
+        let Some(mate) = mates.min_by_key(|it| (it.guest.project != guest.project, &it.guest.name)) else {
+            return Default::default();
+        };
+        let name = if mate.guest.project == guest.project { &mate.guest.name } else { FOREIGN_INSTANCE };
+        (name, self.layout().name(mate.at.primary))
+    }
+
     /// Describes a violation, to follow the name of its node.
-    #[expect(clippy::too_many_lines, reason = "one arm for each violation")]
+
     pub(super) fn describe(&self, guest: &Guest, node: usize, violation: Violation) -> String {
         let (name, pools) = (|node| self.layout().name(node), &self.layout().nodes[node].pools);
         let short = |what: &str, needs, has: i64| {
             // The last MiB must stay free.
             let (needs, has) = sizes(needs, has - 1);
             format!("has {has} of {what} left, but {needs} is needed")
-        };
-        let mate = |tag: &str, is_here: bool| {
-            let others = self
-                .entries
-                .iter()
-                .filter(|it| it.guest.name != guest.name && (it.at.primary == node) == is_here);
-            let mates = others.filter(|it| it.guest.tags.iter().any(|own| own == tag));
-            mates.map(|it| (it.guest.name.as_str(), name(it.at.primary))).min().unwrap_or_default()
         };
         match violation {
             Violation::Closed => self.layout().nodes[node].closed().unwrap_or_default().to_owned(),
@@ -163,13 +168,15 @@ impl Model {
                 )
             }
             Violation::Exclusion { tag } => {
-                let tag = &self.usage.tags[tag].tag;
-                format!("runs {}, which also has the exclusion tag {tag}", mate(tag, true).0)
+                let (mate, _) = self.mate(guest, tag, |primary| primary == node);
+                format!("runs {mate}, which also has the exclusion tag {}", self.usage.tags[tag].tag)
             }
             Violation::Separated { tag } => {
-                let tag = &self.usage.tags[tag].tag;
-                let (mate, at) = mate(tag, false);
-                format!("is not {at}, which runs {mate} with the same together tag {tag}")
+                let (mate, at) = self.mate(guest, tag, |primary| primary != node);
+                format!(
+                    "is not {at}, which runs {mate} with the same together tag {}",
+                    self.usage.tags[tag].tag
+                )
             }
             Violation::Migration { from } => {
                 let tags = &self.layout().node_tags;

@@ -78,6 +78,8 @@ impl Guest {
             is_pinned: (instance.up && (be.always_failover || hv.passes_devices()))
                 || !can_move(cluster, instance),
             tags: instance.tags.to_texts(),
+            project: instance.project,
+            tag_scope: be.tag_scope,
             required_nodes: be.required_nodes,
             preferred_nodes: be.preferred_nodes,
             cpu: (instance.up && cluster.hypervisor.migrates_live())

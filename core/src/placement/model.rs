@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use uuid::Uuid;
+
 use super::{
     cpus::{GuestCpu, Losses},
     dedicated::Resource,
@@ -11,7 +13,10 @@ use super::{
     usage::{Assignment, Demand, Rules, Usage},
     vetoes::Vetoes,
 };
-use crate::{disk_template::Reach, params::NodeFilter};
+use crate::{
+    disk_template::Reach,
+    params::{NodeFilter, TagScope},
+};
 
 /// The admin state of an instance. One that is down keeps its resources; one that is offline keeps only its disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +46,8 @@ pub struct Guest {
     /// Whether the balancer must leave it alone, whatever `auto_balance` says.
     pub(super) is_pinned: bool,
     pub(super) tags: Vec<String>,
+    pub(super) project: Uuid,
+    pub(super) tag_scope: TagScope,
     pub(super) required_nodes: Option<NodeFilter>,
     pub(super) preferred_nodes: Option<NodeFilter>,
     /// `None` if it may migrate to any CPU.
@@ -139,7 +146,8 @@ impl Model {
         let (required, preferred) =
             (guest.required_nodes.as_ref().map(&mut select), guest.preferred_nodes.as_ref().map(&mut select));
         let shared = guest.tags.iter().filter_map(|tag| Some((tag, layout.tag_rules.affinity(tag)?)));
-        let tags = shared.map(|(tag, affinity)| (self.usage.tag_index(tag), affinity)).collect();
+        let scope = (guest.tag_scope == TagScope::Project).then_some(guest.project);
+        let tags = shared.map(|(tag, affinity)| (self.usage.tag_index(tag, scope), affinity)).collect();
         let (desired, cpu_losses) =
             (layout.tag_rules.desired(&guest.tags), guest.cpu.as_ref().and_then(|cpu| self.losses_of(cpu)));
         let rules =

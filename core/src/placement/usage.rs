@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use uuid::Uuid;
+
 use super::{
     cpus::Losses,
     dedicated::{Resource, Stock},
@@ -163,7 +165,7 @@ pub(super) struct Usage {
     /// By node and resource.
     pub(super) stocks: BTreeMap<(usize, Resource), Stock>,
     pub(super) tags: Vec<TagUse>,
-    tag_indexes: BTreeMap<String, usize>,
+    tag_indexes: BTreeMap<(String, Option<Uuid>), usize>,
     /// By group.
     sums: Vec<Sums>,
 }
@@ -189,8 +191,9 @@ impl Usage {
         }
     }
 
-    pub(super) fn tag_index(&mut self, tag: &str) -> usize {
-        *self.tag_indexes.entry(tag.to_owned()).or_insert_with(|| {
+    /// Numbers a tag that counts within a project, or else in the whole cluster.
+    pub(super) fn tag_index(&mut self, tag: &str, project: Option<Uuid>) -> usize {
+        *self.tag_indexes.entry((tag.to_owned(), project)).or_insert_with(|| {
             self.tags.push(TagUse {
                 tag: tag.to_owned(),
                 nodes: Tally::default(),

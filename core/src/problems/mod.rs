@@ -8,6 +8,6 @@ mod tracker;
 
 pub use finding::{Finding, Key, Owner};
 pub use grouping::Survey;
-pub use problem::{Audience, Problem, ProblemEvent};
+pub use problem::{Audience, CONSEQUENCES_MAX, Problem, ProblemEvent};
 pub use silence::Silence;
 pub use tracker::{OpenProblem, State, Tracker};

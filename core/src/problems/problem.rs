@@ -1,14 +1,17 @@
 //! A problem, its events, and the part of it that a project may see.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::finding::Finding;
 
-/// Bounds a stored record: the outage of a backup node can affect every instance.
-const CONSEQUENCES_MAX: usize = 200;
+/// The most that an event lists, and that a record keeps for one project: the outage of a backup node can affect every instance.
+pub const CONSEQUENCES_MAX: usize = 200;
+/// Many projects share this number, but each keeps at least [`PROJECT_CONSEQUENCES_MIN`].
+const STORED_CONSEQUENCES_MAX: usize = 1000;
+const PROJECT_CONSEQUENCES_MIN: usize = 5;
 
 /// A finding with its consequences.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +23,9 @@ pub struct Problem {
     pub consequences: Vec<Finding>,
     /// The number of consequences that are not listed.
     pub omitted: usize,
+    /// The part of that number that each project has.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub omitted_in: BTreeMap<Uuid, usize>,
     pub audience: Audience,
 }
 
@@ -42,7 +48,15 @@ impl Problem {
     pub(super) fn new(finding: Finding) -> Self {
         let projects = finding.owner.iter().map(|owner| owner.project).collect();
         let audience = Audience { error: finding.error, projects };
-        Problem { id: String::new(), started_ms: 0, finding, consequences: Vec::new(), omitted: 0, audience }
+        Problem {
+            id: String::new(),
+            started_ms: 0,
+            finding,
+            consequences: Vec::new(),
+            omitted: 0,
+            omitted_in: BTreeMap::new(),
+            audience,
+        }
     }
 
     pub(super) fn add(&mut self, consequence: Finding) {
@@ -52,9 +66,22 @@ impl Problem {
         self.consequences.push(consequence);
     }
 
+    /// Drops consequences project by project, so that a large project cannot push out those of a small one.
     pub(super) fn bounded(mut self) -> Self {
-        self.omitted = self.consequences.len().saturating_sub(CONSEQUENCES_MAX);
-        self.consequences.truncate(CONSEQUENCES_MAX);
+        let project = |finding: &Finding| finding.owner.as_ref().map(|owner| owner.project);
+        let projects = BTreeSet::from_iter(self.consequences.iter().map(project)).len();
+        let limit =
+            (STORED_CONSEQUENCES_MAX / projects.max(1)).clamp(PROJECT_CONSEQUENCES_MIN, CONSEQUENCES_MAX);
+        let mut counts = BTreeMap::<Option<Uuid>, usize>::new();
+        self.consequences.retain(|finding| {
+            let count = counts.entry(project(finding)).or_default();
+            *count += 1;
+            *count <= limit
+        });
+        counts.retain(|_, count| *count > limit);
+        self.omitted = counts.values().map(|count| count - limit).sum();
+        self.omitted_in =
+            counts.iter().filter_map(|(project, count)| Some(((*project)?, count - limit))).collect();
         self
     }
 
@@ -69,7 +96,8 @@ impl Problem {
             started_ms: self.started_ms,
             finding: Finding { text: "affects instances of the project".to_owned(), ..self.finding.clone() },
             consequences: self.consequences.iter().filter(|it| is_own(it)).cloned().collect(),
-            omitted: 0,
+            omitted: projects.iter().filter_map(|it| self.omitted_in.get(it)).sum(),
+            omitted_in: BTreeMap::new(),
             audience: self.audience.clone(),
         })
     }

@@ -61,8 +61,7 @@ impl DesiredStateService for DesiredState {
                 .map(|it| desired::instance_description(&it.name, InstanceDescription::of(cluster, it))),
             current_network: network
                 .map(|it| desired::network_description(&it.name, NetworkDescription::of(cluster, it))),
-            instance: instance
-                .and_then(|it| instance_infos(term, &call, cluster, vec![it], &BTreeMap::new()).pop()),
+            instance: instance.and_then(|it| instance_infos(term, cluster, vec![it], &BTreeMap::new()).pop()),
             network: network.map(|it| network_info(cluster, it)),
             ..desired::plan(op.clone(), compared)
         };
@@ -71,10 +70,6 @@ impl DesiredStateService for DesiredState {
         {
             plan.warnings.extend(op.pending_warning(running.pending.iter().map(|it| it.field.as_str())));
         }
-        call.conceal(
-            &op.target(),
-            plan.warnings.iter_mut().chain(plan.refusal.as_mut().map(|it| &mut it.message)),
-        );
         Ok(Response::new(plan))
     }
 }

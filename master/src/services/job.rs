@@ -2,7 +2,7 @@
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
-use futures::{Stream, StreamExt};
+use futures::Stream;
 use muster_core::{
     access::Need,
     certificates::ClientRole,
@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status};
 
 use super::{
     access::{ClientRequest, denied},
-    job_access::{check_control, check_visible, concealed, concealed_event, listed, unknown},
+    job_access::{check_control, check_visible, unknown},
     job_list::{list, reason},
 };
 use crate::{
@@ -41,7 +41,7 @@ impl JobService for Jobs {
         check_visible(&self.0, &call, id).await?;
         let Some(view) = self.0.view.job(id) else {
             let job = self.finished(id).await?;
-            return Ok(Response::new(concealed(&call, self.finished_whole(&job))));
+            return Ok(Response::new(self.finished_whole(&job)));
         };
         let waiting = if view.job.over() { Waiting::new() } else { self.0.ask(Command::Waiting).await? };
         let cluster = self.0.view.cluster();
@@ -50,7 +50,7 @@ impl JobService for Jobs {
             progress: view.progress.as_ref().map(Into::into),
             ..convert::job_whole(&view.job, reason(&view.job, &waiting), cluster.as_deref())
         };
-        Ok(Response::new(concealed(&call, job)))
+        Ok(Response::new(job))
     }
 
     async fn list_jobs(
@@ -72,9 +72,7 @@ impl JobService for Jobs {
         check_visible(&self.0, &call, id).await?;
         let parent = Some(parent_job).filter(|parent| *parent != 0 && !call.is_confined());
         let (events, stream) = mpsc::channel::<Result<_, Status>>(FOLLOW_EVENTS_MAX);
-        let target = listed(&self.0.view, id).map(|job| job.target.clone()).unwrap_or_default();
-        let stream =
-            ReceiverStream::from(stream).map(move |event| Ok(concealed_event(&call, &target, event?)));
+        let stream = ReceiverStream::from(stream);
         let Some(views) = self.0.view.follow(id) else {
             let job = self.finished(id).await?;
             if self.0.view.finished_job(id).is_some() {

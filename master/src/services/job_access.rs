@@ -1,12 +1,9 @@
-//! The jobs that a confined caller may see and control, and what it learns from them.
+//! The jobs that a confined caller may see and control.
 
 use std::sync::Arc;
 
 use muster_core::{access::Need, certificates::ClientRole::Operator, engine::JobBrief, refusal::Refusal};
-use muster_proto::{
-    transport::refusal_status,
-    v1::{self, job_event::Event},
-};
+use muster_proto::transport::refusal_status;
 use tonic::Status;
 
 use super::access::{ClientRequest, denied};
@@ -55,26 +52,4 @@ pub(super) fn check_control(handle: &ClusterHandle, call: &ClientRequest, id: u6
     let need =
         project.filter(|_| is_of_team).map_or(Need::Cluster(Operator), |it| Need::Project(it.uuid, Operator));
     call.who.require(need, &format!("controlling job {id}")).map(drop).map_err(denied)
-}
-
-/// Placement and address conflicts can name other instances.
-pub(super) fn concealed(call: &ClientRequest, mut job: v1::Job) -> v1::Job {
-    let target = job.summary.split(['(', ')']).nth(1).unwrap_or_default();
-    let messages = [&mut job.waiting_for, &mut job.doing, &mut job.reason].into_iter();
-    let messages = messages
-        .chain(job.error.iter_mut().map(|it| &mut it.message))
-        .chain(job.env.get_mut("GANETI_JOB_REASON"));
-    let messages =
-        messages.chain(job.failed_undos.iter_mut().map(|it| &mut it.error)).chain(&mut job.effects);
-    call.conceal(target, messages.chain(job.log.iter_mut().map(|it| &mut it.text)));
-    job
-}
-
-pub(super) fn concealed_event(call: &ClientRequest, target: &str, mut event: v1::JobEvent) -> v1::JobEvent {
-    match &mut event.event {
-        Some(Event::Log(line)) => call.conceal(target, [&mut line.text]),
-        Some(Event::Done(job)) => *job = concealed(call, std::mem::take(job)),
-        Some(Event::Hooks(_) | Event::Status(_) | Event::Progress(_)) | None => {}
-    }
-    event
 }

@@ -6,7 +6,7 @@ use muster_core::engine::{Job, JobBrief, Status as JobStatus, WaitReason};
 use muster_proto::{convert::job as convert, v1};
 use tonic::Status;
 
-use super::{access::ClientRequest, job_access::concealed};
+use super::access::ClientRequest;
 use crate::{
     driver::{Command, Waiting, view::View},
     leader::cluster_handle::ClusterHandle,
@@ -43,7 +43,7 @@ pub(super) async fn list(
     });
     let finished = finished.iter().map(|job| convert::job_finished(job));
     let all = finished.chain(present.filter(|job| has_status(job.status)));
-    let mut jobs = Vec::from_iter(all.map(|job| concealed(call, job)));
+    let mut jobs = Vec::from_iter(all);
     jobs.sort_by_key(|job| job.id);
     jobs.dedup_by_key(|job| job.id);
     Ok(v1::ListJobsResponse { jobs, next_page })

@@ -71,7 +71,7 @@ impl OperationService for Operations {
             Ok(findings) => request.findings = Some(findings),
             // Its first job may be the reason.
             Err(_) if first_job(&master.term.handle.view, &request.user, &request.request_id).is_some() => {}
-            Err(status) => return Err(refusal_for(&call, &request.op, status)),
+            Err(status) => return Err(named(&request.op, status)),
         }
         let result =
             master.term.handle.ask(|reply| driver::Command::Submit(Box::new(request), reply)).await?;
@@ -85,13 +85,10 @@ impl OperationService for Operations {
         let (call, term) = (ClientRequest::of(&request)?, &self.0.term);
         let mut submit = convert::operation::submit(request.into_inner(), &call.host(&self.0.config.name))?;
         authorize(term, &call, &mut submit).await?;
-        let summary =
-            admission::effects(term, &submit.op).map_err(|status| refusal_for(&call, &submit.op, status))?;
-        let mut effects = summary.lines;
-        call.conceal(&submit.op.target(), &mut effects);
+        let summary = admission::effects(term, &submit.op).map_err(|status| named(&submit.op, status))?;
         Ok(Response::new(v1::PreviewResponse {
             kinds: summary.kinds.iter().map(ToString::to_string).collect(),
-            effects,
+            effects: summary.lines,
         }))
     }
 }
@@ -100,13 +97,6 @@ impl OperationService for Operations {
 pub(super) fn named(op: &Op, status: Status) -> Status {
     let cause = op.cause_of(&refusal_of(&status));
     with_cause(status, &cause)
-}
-
-/// Returns admission's refusal as the caller may see it.
-fn refusal_for(call: &ClientRequest, op: &Op, status: Status) -> Status {
-    let mut message = status.message().to_owned();
-    call.conceal(&op.target(), [&mut message]);
-    named(op, Status::with_metadata(status.code(), message, status.metadata().clone()))
 }
 
 async fn authorize(

@@ -54,7 +54,6 @@ pub(crate) struct Queries {
 /// Describes instances, with what their nodes last reported.
 pub(super) fn instance_infos(
     term: &LeaderState,
-    call: &ClientRequest,
     cluster: &Cluster,
     instances: Vec<&Instance>,
     agents: &BTreeMap<uuid::Uuid, v1::AgentReport>,
@@ -88,9 +87,7 @@ pub(super) fn instance_infos(
         info.blocked_by = blocked.get(&format!("instance:{}", instance.name)).copied();
         info
     });
-    let mut instances = Vec::from_iter(instances);
-    reduced::instances(call, &mut instances);
-    instances
+    Vec::from_iter(instances)
 }
 
 impl QueryService for Queries {
@@ -162,7 +159,7 @@ impl QueryService for Queries {
         // After the wait, in which jobs went on: what nodes say is never older than this.
         let cluster = call.cluster()?;
         let instances = instances_named(&cluster, &wanted.names)?;
-        let instances = instance_infos(&self.term, &call, &cluster, instances, &agents);
+        let instances = instance_infos(&self.term, &cluster, instances, &agents);
         Ok(Response::new(v1::ListInstancesResponse { instances }))
     }
 

@@ -32,14 +32,6 @@ pub(super) fn cluster(whole: v1::ClusterInfo) -> v1::ClusterInfo {
     }
 }
 
-pub(super) fn instances(call: &ClientRequest, infos: &mut [v1::InstanceInfo]) {
-    for v1::InstanceInfo { name, restart, recovery, .. } in infos {
-        let restart = restart.iter_mut().flat_map(|it| [&mut it.last_failure, &mut it.waiting_for]);
-        let recovery = recovery.iter_mut().flat_map(|it| [&mut it.obstacle, &mut it.waiting_for]);
-        call.conceal(name, restart.chain(recovery).flatten());
-    }
-}
-
 /// Returns a copy without the node groups that the caller may not use, and without the tags of anything but instances.
 pub(super) fn without_hosts(call: &ClientRequest, visible: &Cluster) -> Cluster {
     let mut cluster = visible.clone();

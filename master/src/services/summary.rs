@@ -63,7 +63,7 @@ impl SummaryService for Summaries {
         let guests = RunningGuests::new(&self.0.handle, &cluster);
         let mut instances = Vec::with_capacity(cluster.instances.len());
         instances.extend(cluster.instances.values().map(|it| self.instance(&cluster, &guests, it)));
-        super::reduced::instances(&call, &mut instances);
+
         Ok(Response::new(v1::ListInstancesResponse { instances }))
     }
 
@@ -99,11 +99,11 @@ impl SummaryService for Summaries {
             .map_err(|why| Status::invalid_argument(why.to_string()))?
             .instances(cluster.instances.values());
         let guests = RunningGuests::new(&self.0.handle, &cluster);
-        let mut instances = Vec::from_iter(found.iter().take(FOUND_MAX).map(|it| v1::InstanceInfo {
+        let instances = Vec::from_iter(found.iter().take(FOUND_MAX).map(|it| v1::InstanceInfo {
             notes: it.notes.as_str().to_owned(),
             ..self.instance(&cluster, &guests, it)
         }));
-        super::reduced::instances(&call, &mut instances);
+
         let total = found.len().try_into().unwrap_or(u64::MAX);
         Ok(Response::new(v1::FindInstancesResponse { instances, total }))
     }

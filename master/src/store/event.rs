@@ -13,6 +13,9 @@ pub enum Event {
         now: GuestStatus,
         previous_node: String,
         previous_status: String,
+        /// Its last record in the project that it has just left, without a status.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        left: Option<GuestStatus>,
     },
     /// The entry around it has the rest, and a result if the job has ended.
     Job {

@@ -205,6 +205,8 @@ pub fn instance_summary(cluster: &Cluster, instance: &Instance) -> v1::InstanceI
         admin_offline: instance.offline,
         disks: instance.data_disks().iter().map(disk).collect(),
         nics: instance.nics.iter().map(nic).collect(),
+        uploaded_ms: cluster.offsite.uploaded_ms(instance.uuid),
+        proven_ms: cluster.offsite.proof(instance.uuid).map(|it| it.at_ms),
         ..v1::InstanceInfo::default()
     }
 }
@@ -224,8 +226,7 @@ pub fn instance_info(cluster: &Cluster, instance: &Instance) -> v1::InstanceInfo
     v1::InstanceInfo {
         disks_active: instance.disks_active,
         notes: instance.notes.as_str().to_owned(),
-        uploaded_ms: cluster.offsite.uploaded_ms(instance.uuid),
-        proven_ms: cluster.offsite.proof(instance.uuid).map(|it| it.at_ms),
+
         ganeti_way_back: cluster.tracked(instance.uuid).map(|it| {
             it.way_back(instance).map_or_else(|why| format!("closed: {why}"), |_| "open".to_owned())
         }),

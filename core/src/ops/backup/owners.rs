@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use uuid::Uuid;
+
 use crate::{
     edit::Edit,
     model::{Cluster, Export, Instance, backup::ExportChange},
@@ -17,12 +19,19 @@ pub(super) fn describe(cluster: &Cluster, export: &Export) -> String {
     }
 }
 
+/// Does the same in a message about an instance of a project.
+fn describe_for(cluster: &Cluster, export: &Export, project: Uuid) -> String {
+    cluster.owner_of(export).map_or_else(|| describe(cluster, export), |owner| owner.named_for(project))
+}
+
 /// Warns of the backups that a new one leaves alone although they are listed under the same name.
 pub(super) fn namesakes(cluster: &Cluster, instance: &Instance, new: &Export) -> Option<String> {
     let mut others = cluster.exports_named(instance.name.as_str(), &new.node);
     others.retain(|it| !it.belongs_to(instance) && it.generation.is_some() == new.generation.is_some());
     others.dedup_by_key(|it| it.owner);
-    let owners = Vec::from_iter(BTreeSet::from_iter(others.iter().map(|it| describe(cluster, it))));
+    let owners = Vec::from_iter(BTreeSet::from_iter(
+        others.iter().map(|it| describe_for(cluster, it, instance.project)),
+    ));
     (!owners.is_empty()).then(|| format!(
         "{} also has backups of {} under the name {}, which this job does not prune or replace: see gnt-backup list \
          -o +owner,uuid",
@@ -41,7 +50,7 @@ pub(crate) fn plan_restore(mut plan: Plan, cluster: &Cluster, source: &Export, r
         return plan;
     }
     if cluster.instances.get(&source.instance).is_some_and(|namesake| !source.belongs_to(namesake)) {
-        let (what, owner) = (source.describe(), describe(cluster, source));
+        let (what, owner) = (source.describe(), describe_for(cluster, source, restored.project));
         plan.warnings.push(format!("{what} is a backup of {owner}, not of the present {}", source.instance));
     }
     if cluster.owner_of(source).is_some() || source.project.is_some_and(|it| it != restored.project) {

@@ -56,7 +56,7 @@ pub struct Checked {
 
 /// Returns the defaults that a new cluster has and an upgraded one lacks.
 fn initial_defaults(hypervisor: HypervisorKind) -> DefaultsChange {
-    let be = ParamChange::parse("on_failure=restart").expect("it is a valid list");
+    let be = ParamChange::parse("on_failure=restart,tag_scope=project").expect("it is a valid list");
     let enforce = hypervisor.needs_qemu().then(|| ("enforce-capacity".to_owned(), "yes".to_owned()));
     let ipolicy = PolicyChange::from_pairs(enforce.into_iter().collect()).expect("it is a valid option");
     let upkeep = ParamChange::from_pairs(UpkeepParams::ADVISED).expect("they are valid settings");

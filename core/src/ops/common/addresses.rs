@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 
 use crate::{
-    model::Cluster,
-    names::{InstanceName, NodeName},
+    model::{Cluster, Instance},
+    names::NodeName,
     ops::Refusal,
 };
 
@@ -24,25 +24,26 @@ pub(crate) fn node_address_free(cluster: &Cluster, ip: IpAddr, own: &NodeName) -
     usable(ip)?;
     not_the_masters(cluster, ip)?;
     no_nodes(cluster, ip, Some(own))?;
-    no_instances(cluster, ip, None)
+    no_instances(cluster, ip)
 }
 
 /// Refuses an address that can't be an instance's, or that a node, another instance or the master has.
-pub(crate) fn instance_address_free(
-    cluster: &Cluster,
-    ip: IpAddr,
-    own: &InstanceName,
-) -> Result<(), Refusal> {
+pub(crate) fn instance_address_free(cluster: &Cluster, ip: IpAddr, own: &Instance) -> Result<(), Refusal> {
     usable(ip)?;
     not_the_masters(cluster, ip)?;
     no_nodes(cluster, ip, None)?;
-    no_instances(cluster, ip, Some(own))
+    match cluster.instances.with_ip(ip) {
+        Some(other) if other.name != own.name => {
+            Err(Refusal::in_use(format!("{} already has the address {ip}", other.named_for(own.project))))
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Refuses an address that a node or an instance has.
 pub(crate) fn master_address_free(cluster: &Cluster, ip: IpAddr) -> Result<(), Refusal> {
     no_nodes(cluster, ip, None)?;
-    no_instances(cluster, ip, None)
+    no_instances(cluster, ip)
 }
 
 fn not_the_masters(cluster: &Cluster, ip: IpAddr) -> Result<(), Refusal> {
@@ -60,11 +61,9 @@ fn no_nodes(cluster: &Cluster, ip: IpAddr, but: Option<&NodeName>) -> Result<(),
     }
 }
 
-fn no_instances(cluster: &Cluster, ip: IpAddr, but: Option<&InstanceName>) -> Result<(), Refusal> {
+fn no_instances(cluster: &Cluster, ip: IpAddr) -> Result<(), Refusal> {
     match cluster.instances.with_ip(ip) {
-        Some(other) if Some(&other.name) != but => {
-            Err(Refusal::in_use(format!("instance {} already has the address {ip}", other.name)))
-        }
-        Some(_) | None => Ok(()),
+        Some(other) => Err(Refusal::in_use(format!("instance {} already has the address {ip}", other.name))),
+        None => Ok(()),
     }
 }

@@ -6,7 +6,7 @@ use crate::{
     devices::Mac,
     locks::{LockName, Locks},
     model::{Cluster, Instance},
-    names::{InstanceName, NetworkName, NodeName},
+    names::{NetworkName, NodeName},
     networks::Network,
     ops::{IpChange, Refusal, common::addresses},
 };
@@ -87,7 +87,7 @@ pub(crate) fn check_address(
     cluster: &Cluster,
     network: Option<&Network>,
     ip: IpAddr,
-    own: &InstanceName,
+    own: &Instance,
 ) -> Result<(), Refusal> {
     if let Some(network) = network {
         fits(network, ip)?;

@@ -111,7 +111,10 @@ pub(crate) fn check_unused(
     if let Some(owner) =
         cluster.instances.values().chain([instance]).find(|it| it.owned_volumes().any(is_same))
     {
-        return Err(Refusal::in_use(format!("volume {id} already belongs to instance {}", owner.name)));
+        return Err(Refusal::in_use(format!(
+            "volume {id} already belongs to {}",
+            owner.named_for(instance.project)
+        )));
     }
     let removes = |call: &Call| matches!(call, Call::Node(node, NodeCall::DiskRemove { disk }) if is_same((node, disk)));
     if cluster.cleanups.values().any(|cleanup| removes(&cleanup.call)) {

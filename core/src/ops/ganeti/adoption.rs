@@ -164,7 +164,7 @@ fn add_nic(
     let network = source.network.as_ref().map(|name| allocation::network(cluster, name)).transpose();
     let network = network
         .map_err(|why| why.reworded(format!("{why}: gnt import ganeti cluster adds Ganeti's networks")))?;
-    source.ip.iter().try_for_each(|ip| addresses::instance_address_free(cluster, *ip, &instance.name))?;
+    source.ip.iter().try_for_each(|ip| addresses::instance_address_free(cluster, *ip, instance))?;
     let SourceNic { id, name, mac, ip, params, network: _ } = source.clone();
     let params = if network.is_some() { Overrides::default() } else { params };
     let nic = Nic { id, name, slot, mac, ip, network: network.map(|it| it.uuid), params };

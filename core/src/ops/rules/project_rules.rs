@@ -4,13 +4,15 @@
 
 use std::collections::BTreeSet;
 
+use uuid::Uuid;
+
 use crate::{
     access::{DEFAULT_PROJECT, Project, Resource, Usage},
     model::{Cluster, Disk, Instance},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, DataKind, EffectKind, InstanceAdd, JobEffect, JobEffects, ObjectKind, Op, Refusal,
-        TagsDel, TagsSet,
+        BackupChoice, CheckInput, DataKind, EffectKind, InstanceAdd, JobEffect, JobEffects, ObjectKind, Op,
+        Refusal, TagsDel, TagsSet,
         common::{admin_settings, project_move},
     },
     tags::TagObject,
@@ -70,6 +72,21 @@ impl Op {
             return Vec::from_iter(InstanceName::parse(&self.target()));
         }
         self.creations().iter().filter_map(|add| Some(add.clone_of.as_ref()?.instance.clone())).collect()
+    }
+
+    /// Returns the choice of an operation that reads one backup of an existing instance.
+    pub(crate) fn backup_choice(&self) -> Option<&BackupChoice> {
+        if let Op::InstanceRestore(op) = self {
+            return Some(&op.backup);
+        }
+        if let Op::BackupDrill(op) = self { Some(&op.backup) } else { None }
+    }
+
+    /// Lists the projects of the instances and backups that it copies.
+    pub fn source_projects(&self, cluster: &Cluster) -> Vec<Uuid> {
+        let chosen = self.backup_choice().and_then(|it| it.source.as_ref()?.find(cluster, None).ok());
+        let copied = self.creations().iter().filter_map(|add| Some(add.project_of_source(cluster)?.uuid));
+        copied.chain(chosen.and_then(|export| cluster.project_of_export(export))).collect()
     }
 
     /// Returns the project that it concerns, if there is exactly one.

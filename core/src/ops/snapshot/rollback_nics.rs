@@ -66,15 +66,16 @@ pub(super) fn restore(
                 cluster.instances.with_mac(nic.mac).filter(|other| other.uuid != instance.uuid)
             {
                 warnings.push(format!(
-                    "NIC {index} gets a new MAC address: instance {} has {}",
-                    other.name, nic.mac
+                    "NIC {index} gets a new MAC address: {} has {}",
+                    other.named_for(instance.project),
+                    nic.mac
                 ));
                 nic.mac = allocation::free_mac(network, given.context.mac(index), |mac| {
                     cluster.instances.with_mac(mac).is_some()
                 })?;
             }
             if let Some(Err(why)) = nic.ip.map(|ip| {
-                allocation::check_address(cluster, network, ip, &instance.name)
+                allocation::check_address(cluster, network, ip, instance)
                     .and(given.context.pending_addresses.check_ip(ip))
             }) {
                 warnings.push(format!("NIC {index} gets no IP address: {why}"));

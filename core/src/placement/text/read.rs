@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use super::SPEC;
 use crate::{
+    access::DEFAULT_PROJECT,
     disk_template::Reach,
     groups::AllocPolicy,
     ipolicy::{Bounds, InstancePolicy, Specs},
-    params::{NodeFields, shown},
+    params::{NodeFields, TagScope, shown},
     placement::{
         layout::{AMOUNT_MAX, Amounts, Group, Layout, Node, NodeState, real, whole},
         model::{Guest, Model, Power},
@@ -269,6 +270,8 @@ fn instance<'a>(
         auto_balance: row.word(5, "auto_balance", &YES_NO)?.1,
         is_pinned: is_forthcoming,
         tags: row.list(9),
+        project: DEFAULT_PROJECT,
+        tag_scope: TagScope::Cluster,
         required_nodes: None,
         dedicated: Vec::new(),
         preferred_nodes: None,

@@ -6,7 +6,7 @@ use muster_core::{
     access::Rights,
     certificates::ClientRole,
     model::Cluster,
-    problems::{Problem, ProblemEvent},
+    problems::{CONSEQUENCES_MAX, Problem, ProblemEvent},
 };
 use muster_host::error_chain;
 use muster_proto::v1::{self, ProblemState, event::Kind};
@@ -59,7 +59,6 @@ pub(crate) async fn read<T: Send + 'static>(
 
 /// Returns as much of a problem as the rights allow.
 pub(crate) fn visible_problem(
-    cluster: &Cluster,
     rights: &Rights,
     problem: &Problem,
     state: ProblemState,
@@ -67,10 +66,7 @@ pub(crate) fn visible_problem(
     if !rights.is_confined() {
         return Some(v1::Problem::new(problem, state));
     }
-    let mut problem = problem.reduced_to(&BTreeSet::from_iter(rights.projects.keys().copied()))?;
-    for finding in problem.consequences.iter_mut().chain([&mut problem.finding]) {
-        cluster.conceal(rights, &finding.object, &mut finding.text);
-    }
+    let problem = problem.reduced_to(&BTreeSet::from_iter(rights.projects.keys().copied()))?;
     let mut shown = v1::Problem::new(&problem, state);
     if let Some(cause) = shown.finding.as_mut().filter(|_| problem.finding.owner.is_none()) {
         "Ask the cluster's operators.".clone_into(&mut cause.remedy);
@@ -78,12 +74,20 @@ pub(crate) fn visible_problem(
     Some(shown)
 }
 
+/// Bounds an event for a receiver that sees several projects.
+fn shortened(mut problem: v1::Problem) -> v1::Problem {
+    let excess = problem.consequences.len().saturating_sub(CONSEQUENCES_MAX);
+    problem.consequences.truncate(CONSEQUENCES_MAX);
+    problem.omitted = problem.omitted.saturating_add(excess.try_into().unwrap_or(u32::MAX));
+    problem
+}
+
 /// Returns as much of an entry's event as the rights allow.
 pub(crate) fn visible_event(cluster: &Cluster, rights: &Rights, entry: &Entry) -> Option<v1::Event> {
     let require = |project| rights.allow(project, ClientRole::Reader).then_some(());
     let kind = match entry.event.as_ref()? {
         Event::Problem(event, problem) => {
-            let shown = |state| visible_problem(cluster, rights, problem, state);
+            let shown = |state| visible_problem(rights, problem, state).map(shortened);
             match event {
                 ProblemEvent::Opened => Kind::ProblemOpened(shown(ProblemState::Open)?),
                 ProblemEvent::Worsened { before }
@@ -98,8 +102,9 @@ pub(crate) fn visible_event(cluster: &Cluster, rights: &Rights, entry: &Entry) -
                 ProblemEvent::Closed => Kind::ProblemClosed(shown(ProblemState::Closed)?),
             }
         }
-        Event::Guest { uuid, now, previous_node, previous_status } => {
-            require(Some(now.project))?;
+        Event::Guest { uuid, now, previous_node, previous_status, left } => {
+            // For the project that it has left, the instance is gone.
+            let now = [now].into_iter().chain(left).find(|it| require(Some(it.project)).is_some())?;
             Kind::GuestChanged(v1::GuestEvent {
                 instance: now.name.clone(),
                 uuid: uuid.to_string(),

@@ -116,17 +116,9 @@ impl ClientRequest {
 
     pub(crate) fn sees_job(&self, job: &JobBrief) -> bool {
         let is_own = || job.caller.as_ref().is_some_and(|it| it.subject() == self.who.caller.subject());
-        self.who.rights.allow(job.project.as_ref().map(|it| it.uuid), ClientRole::Reader)
+        let project = job.project.as_ref().filter(|_| !job.spans_projects);
+        self.who.rights.allow(project.map(|it| it.uuid), ClientRole::Reader)
             || (job.row.required_role == RequiredRole::Owner && is_own())
-    }
-
-    /// Removes other projects' instances from messages about `target`.
-    pub(crate) fn conceal<'a>(&self, target: &str, messages: impl IntoIterator<Item = &'a mut String>) {
-        if self.is_confined()
-            && let Some(cluster) = self.term.handle.view.cluster()
-        {
-            messages.into_iter().for_each(|message| cluster.conceal(&self.who.rights, target, message));
-        }
     }
 
     /// Adds to the call's entry in the audit trail.

@@ -83,8 +83,7 @@ fn status(term: &LeaderState, cluster: &Cluster, rights: &Rights) -> v1::Cluster
         };
         let silenced_until_ms = Silence::until_ms(&silences.all, &problem.finding, now_ms);
         list.extend(
-            visible_problem(cluster, rights, &problem, state)
-                .map(|it| v1::Problem { silenced_until_ms, ..it }),
+            visible_problem(rights, &problem, state).map(|it| v1::Problem { silenced_until_ms, ..it }),
         );
     }
     let is_quiet = |it: &v1::Problem| it.state() == ProblemState::Clearing || it.silenced_until_ms.is_some();

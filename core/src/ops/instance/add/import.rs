@@ -511,7 +511,7 @@ pub(crate) fn restore_nics(
         })?;
         let Some(ip) = ip else { continue };
         let network = draft.cluster.network_of(&draft.instance.nics[index]);
-        match allocation::check_address(draft.cluster, network, ip, &op.name)
+        match allocation::check_address(draft.cluster, network, ip, &draft.instance)
             .and(draft.context.pending_addresses.check_ip(ip))
         {
             Ok(()) => draft.instance.nics[index].ip = Some(ip),
@@ -535,7 +535,7 @@ fn restore_nic(
         .cluster
         .instances
         .with_mac(saved.mac)
-        .map(|other| format!("instance {} has {}", other.name, saved.mac));
+        .map(|other| format!("{} has {}", other.named_for(draft.instance.project), saved.mac));
     let claim = draft.context.pending_addresses.check_mac(saved.mac).err().map(|why| why.message);
     match (settings.mac, owner.or(claim)) {
         (Some(_), _) => {}

@@ -208,7 +208,7 @@ impl<'a> Draft<'a> {
         match (settings.ip, before.ip, network) {
             (Some(IpChange::Clear), _, _) | (None, None, _) => Ok(None),
             (Some(IpChange::Set(ip)), _, _) => {
-                allocation::check_address(self.cluster, network, ip, &self.instance.name).map(|()| Some(ip))
+                allocation::check_address(self.cluster, network, ip, &self.instance).map(|()| Some(ip))
             }
             (Some(IpChange::Pool), _, _) => {
                 let nics = &self.instance.nics;
@@ -234,9 +234,10 @@ impl<'a> Draft<'a> {
 
     fn explicit_mac(&self, mac: Mac) -> Result<Mac, Refusal> {
         match self.cluster.instances.with_mac(mac) {
-            Some(other) if other.uuid != self.instance.uuid => {
-                Err(Refusal::in_use(format!("instance {} already has the MAC address {mac}", other.name)))
-            }
+            Some(other) if other.uuid != self.instance.uuid => Err(Refusal::in_use(format!(
+                "{} already has the MAC address {mac}",
+                other.named_for(self.instance.project)
+            ))),
             Some(_) | None => Ok(mac),
         }
     }

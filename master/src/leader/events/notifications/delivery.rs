@@ -103,9 +103,7 @@ async fn attempt(
     let repeat = target.repeat().ok().flatten().filter(|_| messages.is_empty());
     let repeat = repeat.filter(|it| notifier.attempts(target).may_remind(*it, Instant::now()));
     messages.extend(
-        repeat.and_then(|age| {
-            Message::reminder(&cluster, &open_errors(problems, &cluster, (name, target), age))
-        }),
+        repeat.and_then(|age| Message::reminder(&cluster, &open_errors(problems, (name, target), age))),
     );
     let result = match &messages[..] {
         [] => None,
@@ -120,12 +118,7 @@ async fn attempt(
 }
 
 /// Lists the errors that a target may see, and that have been open for so long and are not silenced.
-fn open_errors(
-    problems: &Problems,
-    cluster: &Cluster,
-    (name, target): (&str, &Target),
-    age: Duration,
-) -> Vec<v1::Problem> {
+fn open_errors(problems: &Problems, (name, target): (&str, &Target), age: Duration) -> Vec<v1::Problem> {
     let Some(snapshot) = problems.recent() else { return Vec::new() };
     let (now_ms, silences, rights) = (wall_clock_ms(), problems.silences.get(), target.rights());
     let mut errors = Vec::new();
@@ -137,7 +130,7 @@ fn open_errors(
             && !is_silenced
             && problem.finding.key() != Key::Target(name.to_owned())
         {
-            errors.extend(visible_problem(cluster, &rights, &problem, v1::ProblemState::Open));
+            errors.extend(visible_problem(&rights, &problem, v1::ProblemState::Open));
         }
     }
     errors.retain(|it| it.finding.as_ref().is_some_and(|it| it.error));

@@ -122,10 +122,12 @@ async fn record(term: &LeaderState, cluster: Uuid, changes: &[(Uuid, GuestStatus
             batch.put(key, encode(change))
         }
         let before = lock(&term.problems.guests).get(uuid).cloned().unwrap_or_default();
+        let has_moved = !before.status.is_empty() && before.project != now.project;
+        let left = has_moved.then(|| GuestStatus { status: String::new(), ..before.clone() });
         let (previous_node, previous_status) = (before.node, before.status);
         events.push((
             Ring::Guests,
-            Event::Guest { uuid: *uuid, now: now.clone(), previous_node, previous_status },
+            Event::Guest { uuid: *uuid, now: now.clone(), previous_node, previous_status, left },
         ));
     }
     event_log::record(&term.handle, cluster, batch, events).await?;
