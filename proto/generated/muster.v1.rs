@@ -40,6 +40,9 @@ pub struct GetCallerResponse {
     /// Equal for callers who see the same objects: a key for caches.
     #[prost(string, tag = "4")]
     pub view: ::prost::alloc::string::String,
+    /// The projects whose members it manages. project_roles has it as their operator.
+    #[prost(string, repeated, tag = "5")]
+    pub administered_projects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// In a quota, an unset field means no limit.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -169,6 +172,12 @@ pub struct UserAdd {
     pub password_hash: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "3")]
     pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The project whose admins manage the user. The name must then be PROJECT.NAME.
+    #[prost(string, optional, tag = "4")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+    /// required, optional, or default for the cluster's policy.
+    #[prost(string, optional, tag = "5")]
+    pub second_factor: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A new password ends the user's sessions. Users may change their own password.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -183,6 +192,18 @@ pub struct UserModify {
     pub remove_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, optional, tag = "5")]
     pub disabled: ::core::option::Option<bool>,
+    /// As in UserAdd.
+    #[prost(string, optional, tag = "6")]
+    pub second_factor: ::core::option::Option<::prost::alloc::string::String>,
+    /// Makes the user's second factor and recovery codes invalid, and ends the user's sessions.
+    #[prost(bool, tag = "7")]
+    pub reset_second_factor: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoginPolicySet {
+    /// Applies to the stored users that have no rule of their own.
+    #[prost(bool, tag = "1")]
+    pub requires_second_factor: bool,
 }
 /// Also removes the user's tokens and grants.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -303,6 +324,8 @@ pub struct ListAccessResponse {
     pub grants: ::prost::alloc::vec::Vec<GrantAdd>,
     #[prost(message, optional, tag = "4")]
     pub oidc: ::core::option::Option<OidcProvider>,
+    #[prost(message, optional, tag = "5")]
+    pub login_policy: ::core::option::Option<LoginPolicySet>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UserInfo {
@@ -314,6 +337,14 @@ pub struct UserInfo {
     pub has_password: bool,
     #[prost(bool, tag = "4")]
     pub disabled: bool,
+    /// The project whose admins manage the user.
+    #[prost(string, optional, tag = "5")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "6")]
+    pub has_second_factor: bool,
+    /// By the user's own rule, or else by the cluster's policy.
+    #[prost(bool, tag = "7")]
+    pub requires_second_factor: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ApiTokenInfo {
@@ -329,6 +360,12 @@ pub struct ApiTokenInfo {
     pub created_ms: u64,
     #[prost(uint64, tag = "6")]
     pub expires_ms: u64,
+    /// A subject. Unset for a token from before release 0.4.0.
+    #[prost(string, optional, tag = "7")]
+    pub creator: ::core::option::Option<::prost::alloc::string::String>,
+    /// After a change of master, it can be up to a day too early.
+    #[prost(uint64, optional, tag = "8")]
+    pub last_used_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetLoginMethodsRequest {}
@@ -374,10 +411,39 @@ pub struct PasswordProof {
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub password: ::prost::alloc::string::String,
+    /// The gateway can ask for a code. Without this, a user who has or needs a second factor is refused.
+    #[prost(bool, tag = "3")]
+    pub accepts_challenge: bool,
+    /// Asks for a challenge that sets up a new second factor.
+    #[prost(bool, tag = "4")]
+    pub enrols: bool,
+    /// With enrols: a code of the present second factor, if the user has one.
+    #[prost(string, tag = "5")]
+    pub present_code: ::prost::alloc::string::String,
+}
+/// The second step of a login.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CodeProof {
+    #[prost(string, tag = "1")]
+    pub ticket: ::prost::alloc::string::String,
+    /// Six digits from the authenticator, or a recovery code.
+    #[prost(string, tag = "2")]
+    pub code: ::prost::alloc::string::String,
+}
+/// A request for a CodeProof. It is valid for five minutes, with this master.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoginChallenge {
+    #[prost(string, tag = "1")]
+    pub ticket: ::prost::alloc::string::String,
+    /// Set if the code is to come from a new authenticator: its key in base32, and the otpauth URL for a QR code.
+    #[prost(string, tag = "2")]
+    pub new_key: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub new_url: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LoginRequest {
-    #[prost(oneof = "login_request::Proof", tags = "1, 2")]
+    #[prost(oneof = "login_request::Proof", tags = "1, 2, 3")]
     pub proof: ::core::option::Option<login_request::Proof>,
 }
 /// Nested message and enum types in `LoginRequest`.
@@ -388,6 +454,8 @@ pub mod login_request {
         Password(super::PasswordProof),
         #[prost(message, tag = "2")]
         Oidc(super::OidcProof),
+        #[prost(message, tag = "3")]
+        Code(super::CodeProof),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -399,6 +467,12 @@ pub struct LoginResponse {
     pub lifetime_ms: u64,
     #[prost(message, optional, tag = "3")]
     pub caller: ::core::option::Option<Caller>,
+    /// Set instead of the fields above.
+    #[prost(message, optional, tag = "4")]
+    pub challenge: ::core::option::Option<LoginChallenge>,
+    /// Set once, when a second factor has been set up. Each replaces one code.
+    #[prost(string, repeated, tag = "5")]
+    pub recovery_codes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportLoginRequest {
@@ -640,7 +714,7 @@ pub mod access_service_client {
                 .insert(GrpcMethod::new("muster.v1.AccessService", "ListProjects"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists everything for an admin. Others get their own user, tokens and grants.
+        /// Lists everything for an admin. Others get their own user, tokens and grants, and those of the projects that they administer.
         pub async fn list_access(
             &mut self,
             request: impl tonic::IntoRequest<super::ListAccessRequest>,
@@ -792,7 +866,7 @@ pub mod access_service_server {
             tonic::Response<super::ListProjectsResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Lists everything for an admin. Others get their own user, tokens and grants.
+        /// Lists everything for an admin. Others get their own user, tokens and grants, and those of the projects that they administer.
         fn list_access(
             &self,
             request: tonic::Request<super::ListAccessRequest>,
@@ -11249,7 +11323,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -11459,6 +11533,8 @@ pub mod operation {
         InstanceRestore(super::InstanceRestore),
         #[prost(message, tag = "122")]
         SiteRestore(super::SiteRestore),
+        #[prost(message, tag = "123")]
+        LoginPolicySet(super::LoginPolicySet),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).

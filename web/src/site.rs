@@ -309,7 +309,11 @@ fn authorization(headers: &HeaderMap) -> Result<Option<Authorization>, Refusal> 
         let decoded =
             BASE64_STANDARD.decode(content).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
         let (name, password) = str::from_utf8(&decoded).ok()?.split_once(':')?;
-        Some(Authorization::Basic(PasswordProof { name: name.to_owned(), password: password.to_owned() }))
+        Some(Authorization::Basic(PasswordProof {
+            name: name.to_owned(),
+            password: password.to_owned(),
+            ..Default::default()
+        }))
     };
     let usage = "use Basic authentication with a username and password, or Bearer with an API token";
     read().map(Some).ok_or_else(|| Refusal::bad(format!("invalid Authorization header: {usage}")))

@@ -20,7 +20,7 @@ Examples:
     Add {
         #[command(flatten)]
         key: GrantKey,
-        /// The role; admin exists only on the whole cluster
+        /// The role; the admin of a project is its operator, and manages its members
         #[arg(long, value_parser = values::client_role())]
         role: ClientRole,
         #[command(flatten)]

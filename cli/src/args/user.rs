@@ -1,8 +1,9 @@
 //! Arguments of `gnt-user`.
 
-use clap::{ArgGroup, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
+use muster_core::names::ProjectName;
 
-use super::{AsJson, ListFlags, OperationFlags};
+use super::{AsJson, ListFlags, OperationFlags, project, values};
 
 /// Verbs of `gnt-user`.
 #[derive(Debug, Subcommand)]
@@ -40,12 +41,17 @@ pub(crate) enum UserOperation {
         /// Set no password: the user can only use tokens
         #[arg(long, conflicts_with = "password_stdin")]
         no_password: bool,
+        /// Let this project's admins manage the user, whose name must be PROJECT.NAME
+        #[arg(long, value_parser = project::name, conflicts_with = "groups")]
+        project: Option<ProjectName>,
+        #[command(flatten)]
+        second_factor: SecondFactorFlag,
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Change a user's password or groups, or disable the user
+    /// Change a user's password, groups or second factor, or disable the user
     #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
-        ["password", "password_stdin", "add_groups", "remove_groups", "disable", "enable"]
+        ["password", "password_stdin", "add_groups", "remove_groups", "disable", "enable", "second_factor", "reset_second_factor"]
     ))]
     Modify {
         /// The user
@@ -70,9 +76,22 @@ pub(crate) enum UserOperation {
         #[arg(long)]
         enable: bool,
         #[command(flatten)]
+        second_factor: SecondFactorFlag,
+        /// Remove the user's second factor and recovery codes, which ends the user's sessions
+        #[arg(long)]
+        reset_second_factor: bool,
+        #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Remove a user with all tokens, grants and sessions
+    /// Set whether all users need a second factor to log in
+    Policy {
+        /// The rule for the users that have none of their own
+        #[arg(long, value_name = "RULE", value_parser = values::keyword(&["required", "optional"]))]
+        second_factor: String,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Remove a user with all tokens, grants, sessions and waiting jobs
     Remove {
         /// The user
         #[arg(value_name = "USER")]
@@ -83,4 +102,12 @@ pub(crate) enum UserOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
+}
+
+/// A user's own rule for the second factor.
+#[derive(Debug, Args)]
+pub(crate) struct SecondFactorFlag {
+    /// Whether the user needs a second factor; default follows gnt-user policy
+    #[arg(long, value_name = "RULE", value_parser = values::keyword(&["required", "optional", "default"]))]
+    pub(crate) second_factor: Option<String>,
 }

@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal};
 
 use muster_client::{Master, answer};
 use muster_proto::v1::{
-    EndSessionsRequest, GetCallerRequest, ListAccessRequest, ListAccessResponse, UserAdd, UserModify,
-    UserRemove, operation::Operation,
+    EndSessionsRequest, GetCallerRequest, ListAccessRequest, ListAccessResponse, LoginPolicySet, UserAdd,
+    UserModify, UserRemove, operation::Operation,
 };
 use serde_json::json;
 
@@ -52,6 +52,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: UserVerb) -> Result<
                 let mut object = caller_json(&caller);
                 object["cluster_role"] = Some(found.cluster_role).filter(|role| !role.is_empty()).into();
                 object["project_roles"] = json!(found.project_roles);
+                object["administered_projects"] = json!(found.administered_projects);
                 return print_json(&object);
             }
             let has_role = !found.cluster_role.is_empty() || !found.project_roles.is_empty();
@@ -76,14 +77,26 @@ pub(super) fn asked(verb: UserVerb) -> Result<Option<OperationBatch>, Failure> {
 
 fn batch(verb: UserOperation) -> Result<OperationBatch, Failure> {
     Ok(match verb {
-        UserOperation::Add { name, groups, password_stdin, no_password, operation } => {
+        UserOperation::Add {
+            name,
+            groups,
+            password_stdin,
+            no_password,
+            project,
+            second_factor,
+            operation,
+        } => {
             // Before the prompt, at which the command can still be interrupted.
             user_namesakes::warn_if_in_file(&name);
             if !password_stdin && !no_password {
                 require_terminal("--password-stdin or --no-password")?;
             }
             let password_hash = (!no_password).then(|| read_hash(&name)).transpose()?;
-            OperationBatch::message(Operation::UserAdd(UserAdd { name, password_hash, groups }), operation)
+            let (project, second_factor) = (project.map(Into::into), second_factor.second_factor);
+            OperationBatch::message(
+                Operation::UserAdd(UserAdd { name, password_hash, groups, project, second_factor }),
+                operation,
+            )
         }
         UserOperation::Modify {
             name,
@@ -93,6 +106,8 @@ fn batch(verb: UserOperation) -> Result<OperationBatch, Failure> {
             remove_groups,
             disable,
             enable,
+            second_factor,
+            reset_second_factor,
             operation,
         } => {
             if password {
@@ -100,11 +115,26 @@ fn batch(verb: UserOperation) -> Result<OperationBatch, Failure> {
             }
             let password_hash = (password || password_stdin).then(|| read_hash(&name)).transpose()?;
             let disabled = (disable || enable).then_some(disable);
-            let modify = UserModify { name, password_hash, add_groups, remove_groups, disabled };
+            let modify = UserModify {
+                name,
+                password_hash,
+                add_groups,
+                remove_groups,
+                disabled,
+                second_factor: second_factor.second_factor,
+                reset_second_factor,
+            };
             OperationBatch::message(Operation::UserModify(modify), operation)
         }
+        UserOperation::Policy { second_factor, operation } => {
+            let policy = LoginPolicySet { requires_second_factor: second_factor == "required" };
+            OperationBatch::message(Operation::LoginPolicySet(policy), operation)
+        }
         UserOperation::Remove { name, force, operation } => {
-            let question = format!("This removes user {} with all tokens and grants.", visible_line(&name));
+            let question = format!(
+                "This removes user {} with all tokens and grants, and cancels the user's waiting jobs.",
+                visible_line(&name)
+            );
             OperationBatch::message(Operation::UserRemove(UserRemove { name }), operation)
                 .after(question, force)
         }

@@ -14,6 +14,9 @@ pub(crate) const USER_FIELDS: &[Field<UserInfo>] = &[
     field("groups", "Groups", |it: &UserInfo| Value::List(it.groups.clone())),
     field("password", "Password", |it: &UserInfo| Value::Bool(it.has_password)),
     field("disabled", "Disabled", |it: &UserInfo| Value::Bool(it.disabled)),
+    field("project", "Project", |it: &UserInfo| Value::text(it.project())),
+    field("second_factor", "SecondFactor", |it: &UserInfo| Value::Bool(it.has_second_factor)),
+    field("second_factor_required", "Required", |it: &UserInfo| Value::Bool(it.requires_second_factor)),
 ];
 
 pub(crate) const GRANT_DEFAULT: &[&str] = &["type", "subject", "project", "role"];
@@ -24,7 +27,8 @@ pub(crate) const GRANT_FIELDS: &[Field<GrantAdd>] = &[
     field("role", "Role", |it: &GrantAdd| Value::text(&it.role)),
 ];
 
-pub(crate) const TOKEN_DEFAULT: &[&str] = &["user", "name", "project", "role", "expires", "expired"];
+pub(crate) const TOKEN_DEFAULT: &[&str] =
+    &["user", "name", "project", "role", "expires", "expired", "creator", "last_used"];
 pub(crate) const TOKEN_FIELDS: &[Field<ApiTokenInfo>] = &[
     field("user", "User", |it: &ApiTokenInfo| Value::text(&it.user)),
     field("name", "Token", |it: &ApiTokenInfo| Value::text(&it.name)),
@@ -33,6 +37,8 @@ pub(crate) const TOKEN_FIELDS: &[Field<ApiTokenInfo>] = &[
     field("ctime", "CTime", |it: &ApiTokenInfo| Value::Time(it.created_ms)),
     field("expires", "Expires", |it: &ApiTokenInfo| Value::Time(it.expires_ms)),
     field("expired", "Expired", |it: &ApiTokenInfo| Value::Bool(it.expires_ms <= wall_clock_ms())),
+    field("creator", "Creator", |it: &ApiTokenInfo| Value::text(it.creator())),
+    field("last_used", "LastUsed", |it: &ApiTokenInfo| Value::optional(it.last_used_ms, Value::Time)),
 ];
 
 pub(crate) const OIDC_FIELDS: &[Field<OidcProvider>] = &[
@@ -57,6 +63,9 @@ pub(crate) const ROLE_FIELDS: &[Field<GetCallerResponse>] = &[
     field("cluster_role", "ClusterRole", |it: &GetCallerResponse| Value::text(&it.cluster_role)),
     field("project_roles", "ProjectRoles", |it: &GetCallerResponse| {
         Value::Structured(json!(BTreeMap::from_iter(&it.project_roles)))
+    }),
+    field("administered_projects", "Administers", |it: &GetCallerResponse| {
+        Value::List(it.administered_projects.clone())
     }),
 ];
 

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::Subject;
 use crate::{
     certificates::ClientRole,
     names::{GroupName, TokenName, UserName},
@@ -37,6 +38,37 @@ pub struct User {
     pub disabled: bool,
     /// A session is valid while this has the value that it had at the login.
     pub stamp: Uuid,
+    /// The project whose admins manage the user, who therefore has rights nowhere else.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<Uuid>,
+    /// `None` follows the cluster's [`LoginPolicy`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requires_second_factor: Option<bool>,
+    /// The user's second factor is valid while this has the value that it had at the enrolment.
+    #[serde(default, skip_serializing_if = "Uuid::is_nil")]
+    pub factor_stamp: Uuid,
+}
+
+impl User {
+    /// Returns a user without a password and groups.
+    pub fn new(name: UserName, stamp: Uuid) -> Self {
+        User {
+            name,
+            password_hash: None,
+            groups: BTreeSet::new(),
+            disabled: false,
+            stamp,
+            project: None,
+            requires_second_factor: None,
+            factor_stamp: stamp,
+        }
+    }
+}
+
+/// The rules for the logins of all stored users.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoginPolicy {
+    pub requires_second_factor: bool,
 }
 
 /// An API token. It has its user's present rights, narrowed by its own role and project.
@@ -49,6 +81,9 @@ pub struct Token {
     pub project: Option<Uuid>,
     pub created_ms: u64,
     pub expires_ms: u64,
+    /// `None` if it is from before 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<Subject>,
 }
 
 /// An OpenID Connect provider, and the cluster's registration there.

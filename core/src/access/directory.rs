@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Caller, CallerKind, OidcProvider, Project, Rights, Subject, Token, User};
+use super::{Caller, CallerKind, LoginPolicy, OidcProvider, Project, Rights, Subject, Token, User};
 use crate::{names::UserName, shared_map::SharedMap};
 
 /// A user or a group that can have grants.
@@ -37,6 +37,7 @@ pub enum Record {
     Grants(Grants),
     /// With a stamp like [`User::stamp`].
     Oidc(OidcProvider, Uuid),
+    LoginPolicy(LoginPolicy),
 }
 
 /// The identity of a [`Record`].
@@ -49,6 +50,7 @@ pub enum Key {
     Token(String),
     Grants(Grantee),
     Oidc,
+    LoginPolicy,
 }
 
 impl Record {
@@ -59,6 +61,7 @@ impl Record {
             Record::Token(token) => Key::Token(token.secret_sha256.0.clone()),
             Record::Grants(grants) => Key::Grants(grants.grantee.clone()),
             Record::Oidc(..) => Key::Oidc,
+            Record::LoginPolicy(_) => Key::LoginPolicy,
         }
     }
 }
@@ -73,6 +76,7 @@ pub struct Access {
     pub tokens: SharedMap<String, Token>,
     pub grants: SharedMap<Grantee, Grants>,
     pub oidc: Option<(Arc<OidcProvider>, Uuid)>,
+    pub login_policy: Option<LoginPolicy>,
 }
 
 impl Access {
@@ -87,6 +91,7 @@ impl Access {
             Key::Token(hash) => self.tokens.get(hash).cloned().map(Record::Token),
             Key::Grants(grantee) => self.grants.get(grantee).cloned().map(Record::Grants),
             Key::Oidc => self.oidc.as_ref().map(|(it, stamp)| Record::Oidc(OidcProvider::clone(it), *stamp)),
+            Key::LoginPolicy => self.login_policy.map(Record::LoginPolicy),
         }
     }
 
@@ -97,6 +102,7 @@ impl Access {
             Record::Token(token) => self.tokens.insert(token.secret_sha256.0.clone(), token),
             Record::Grants(grants) => self.grants.insert(grants.grantee.clone(), grants),
             Record::Oidc(provider, stamp) => self.oidc = Some((provider.into(), stamp)),
+            Record::LoginPolicy(policy) => self.login_policy = Some(policy),
         }
     }
 
@@ -107,11 +113,22 @@ impl Access {
             Key::Token(hash) => drop(self.tokens.remove(hash)),
             Key::Grants(grantee) => drop(self.grants.remove(grantee)),
             Key::Oidc => self.oidc = None,
+            Key::LoginPolicy => self.login_policy = None,
         }
     }
 
     pub fn user(&self, name: &str) -> Option<&User> {
         self.users.get(&UserName::parse(name).ok()?)
+    }
+
+    /// Whether a user must have a second factor to log in.
+    pub fn requires_second_factor(&self, user: &User) -> bool {
+        user.requires_second_factor.unwrap_or(self.login_policy.unwrap_or_default().requires_second_factor)
+    }
+
+    /// Finds a token by its caller's name, `USER/TOKEN`.
+    pub fn token_named(&self, name: &str) -> Option<&Token> {
+        self.tokens.values().find(|it| name.split_once('/') == Some((it.user.as_str(), it.name.as_str())))
     }
 
     /// Iterates over the grants of a caller and of its groups.
@@ -161,6 +178,7 @@ impl From<Access> for Vec<Record> {
         let users = access.users.values().cloned().map(Record::User);
         let tokens = access.tokens.values().cloned().map(Record::Token);
         let grants = access.grants.values().cloned().map(Record::Grants);
-        projects.chain(users).chain(tokens).chain(grants).chain(access.get(&Key::Oidc)).collect()
+        let settings = [Key::Oidc, Key::LoginPolicy].into_iter().filter_map(|key| access.get(&key));
+        projects.chain(users).chain(tokens).chain(grants).chain(settings).collect()
     }
 }

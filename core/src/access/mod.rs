@@ -14,7 +14,7 @@ mod rights;
 pub use self::{
     caller::{Caller, CallerKind, Subject},
     claims::OidcIdentity,
-    credentials::{OidcProvider, Secret, Token, User},
+    credentials::{LoginPolicy, OidcProvider, Secret, Token, User},
     directory::{Access, Grantee, Grants, Key, Record},
     project::{Allowed, DEFAULT_PROJECT, Project, ProjectRef},
     quota::{Quota, Resource, Usage},

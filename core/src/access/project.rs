@@ -30,6 +30,14 @@ impl<T: Ord> Allowed<T> {
         }
     }
 
+    /// Whether it allows everything that the other does.
+    pub fn includes(&self, other: &Self) -> bool {
+        match other {
+            Allowed::All => matches!(self, Allowed::All),
+            Allowed::Only(items) => items.iter().all(|item| self.contains(item)),
+        }
+    }
+
     pub(crate) fn try_map<U: Ord, E>(&self, map: impl Fn(&T) -> Result<U, E>) -> Result<Allowed<U>, E> {
         match self {
             Allowed::All => Ok(Allowed::All),
@@ -75,6 +83,12 @@ impl Project {
 
     pub fn allows_os(&self, os: &OsName) -> bool {
         os.is_none() || self.images.contains(os) || self.images.contains(&os.base())
+    }
+
+    /// Whether a name has the form of those of its own users and images, `PROJECT.NAME`. No other team can take such a name,
+    /// and none of the site's is shadowed by one.
+    pub fn is_prefix_of(&self, name: &str) -> bool {
+        name.strip_prefix(self.name.as_str()).is_some_and(|rest| rest.starts_with('.'))
     }
 
     pub fn to_ref(&self) -> ProjectRef {

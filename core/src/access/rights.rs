@@ -1,6 +1,6 @@
 //! The access decision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -12,7 +12,11 @@ use crate::{certificates::ClientRole, refusal::Refusal};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rights {
     pub cluster: Option<ClientRole>,
+    /// At most that of an operator, so that no check for an admin can mistake a project's for the cluster's.
     pub projects: BTreeMap<Uuid, ClientRole>,
+    /// The projects whose members it manages, besides being their operator.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub administered: BTreeSet<Uuid>,
 }
 
 /// The role that a request requires, and where.
@@ -52,6 +56,22 @@ impl Rights {
         }
     }
 
+    /// Replaces one grant, which may make it a project's admin, and returns the former role.
+    pub(crate) fn grant(&mut self, project: Option<Uuid>, role: Option<ClientRole>) -> Option<ClientRole> {
+        if let Some(project) = project {
+            self.administered.remove(&project);
+            self.administered.extend((role == Some(ClientRole::Admin)).then_some(project));
+        }
+        self.set(project, role)
+    }
+
+    /// Iterates over the roles as they were granted, each with its project.
+    pub fn granted(&self) -> impl Iterator<Item = (Option<Uuid>, ClientRole)> {
+        let is_admin = |project: Option<Uuid>| project.is_some_and(|it| self.administered.contains(&it));
+        self.iter()
+            .map(move |(project, role)| (project, if is_admin(project) { ClientRole::Admin } else { role }))
+    }
+
     /// Iterates over the roles, each with its project.
     pub fn iter(&self) -> impl Iterator<Item = (Option<Uuid>, ClientRole)> {
         let in_projects = self.projects.iter().map(|(project, role)| (Some(*project), *role));
@@ -65,6 +85,7 @@ impl Rights {
             let former = self.set(project, None);
             self.set(project, former.max(Some(role)));
         }
+        self.administered.extend(&other.administered);
         self
     }
 
@@ -74,15 +95,21 @@ impl Rights {
         if let Some(ceiling) = ceiling {
             self.cluster.iter_mut().chain(self.projects.values_mut()).for_each(|it| *it = ceiling.min(*it));
         }
+        let may_administer = ceiling.is_none_or(|it| it == ClientRole::Admin);
+        self.administered.retain(|it| may_administer && project.is_none_or(|only| only == *it));
         match project {
-            Some(only) => Rights::of(project, self.role_in(only)),
+            Some(only) => {
+                Rights { administered: self.administered.clone(), ..Rights::of(project, self.role_in(only)) }
+            }
             None => self,
         }
     }
 
     /// Whether these allow everything that the others do.
     pub fn include(&self, other: &Rights) -> bool {
-        other.iter().all(|(project, role)| self.allow(project, role))
+        let administers_all =
+            self.allow(None, ClientRole::Admin) || self.administered.is_superset(&other.administered);
+        administers_all && other.iter().all(|(project, role)| self.allow(project, role))
     }
 
     /// Whether they have a role in a project, or else on the cluster.

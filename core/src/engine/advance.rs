@@ -42,6 +42,9 @@ impl Engine {
                 return;
             }
             if let Some(job) = self.grant_next() {
+                if self.cancel_if_revoked(job, now) {
+                    continue;
+                }
                 match self.complete_locks(job) {
                     Ok(true) => self.begin(job, now),
                     Ok(false) => {}

@@ -38,6 +38,7 @@ impl FollowUps {
                 (parent.context.caller.clone(), parent.context.is_confined);
             context.project = parent.context.project.clone().filter(|_| context.is_confined);
             context.assumes = assumes.filter(|_| dry_run);
+            context.is_revoked = parent.context.is_revoked;
             precondition.uuid = precondition.uuid.or(object);
             context.precondition = precondition;
             // The first real job advances the serial number.

@@ -60,6 +60,7 @@ mod queue;
 mod recover;
 mod redelivery;
 mod rerun;
+mod revocation;
 mod slots;
 mod steps;
 mod team_locks;

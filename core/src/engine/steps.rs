@@ -2,7 +2,7 @@
 
 use super::{
     Awaited, CallId, CallStep, Effect, Engine, ErrorKind, FailedUndo, JobError, Level, LogEntry, Now,
-    Outcome, Stage, cleanups::retried_cleanup,
+    Outcome, Stage, cleanups::retried_cleanup, revocation::changes_access,
 };
 use crate::{
     calls::{self, CallAnswer, Cleanup, MirrorCall, NodeCall},
@@ -276,8 +276,12 @@ impl Engine {
                 Cleanup { call: call.clone(), what, once: *once, attempts: 0, last_error: None, copy_of };
             Edit::CleanupPut { id: CleanupId::new(id, index), cleanup }
         }));
+        let before = self.cluster.as_ref().filter(|_| edits.iter().any(changes_access)).cloned();
         if !edits.is_empty() {
             self.apply(edits);
+        }
+        if let Some(before) = before {
+            self.revoke_jobs(id, &before, now);
         }
         for call in settled {
             self.settle(|failed| *failed == call);

@@ -513,9 +513,10 @@ operations! {
     backup::drill::BackupDrill,
     instance::restore::InstanceRestore,
     backup::site::SiteRestore,
+    access::login_policy_set::LoginPolicySet,
 }
 
-pub use access::project_settings::ProjectSettings;
+pub use access::{login_policy_set::FactorRule, project_settings::ProjectSettings};
 pub use backup::choice::BackupChoice;
 pub use backup::export::ExportContext;
 pub use backup::{listed::Listed, site::SiteSurvey};

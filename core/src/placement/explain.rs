@@ -119,7 +119,6 @@ impl Model {
     }
 
     /// Describes a violation, to follow the name of its node.
-
     pub(super) fn describe(&self, guest: &Guest, node: usize, violation: Violation) -> String {
         let (name, pools) = (|node| self.layout().name(node), &self.layout().nodes[node].pools);
         let short = |what: &str, needs, has: i64| {

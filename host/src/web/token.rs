@@ -24,12 +24,17 @@ pub fn secret_hash(secret: &str) -> String {
     hex_of(&Sha256::digest(secret))
 }
 
-fn new_secret(prefix: &str) -> io::Result<(String, String)> {
-    let mut random = [0; 32];
-    if getrandom(&mut random, GetRandomFlags::empty())? < random.len() {
+/// Draws at most 256 bytes from the kernel.
+pub fn random_bytes<const N: usize>() -> io::Result<[u8; N]> {
+    let mut random = [0; N];
+    if getrandom(&mut random[..], GetRandomFlags::empty())? < N {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    let secret = format!("{prefix}{}", hex_of(&random));
+    Ok(random)
+}
+
+fn new_secret(prefix: &str) -> io::Result<(String, String)> {
+    let secret = format!("{prefix}{}", hex_of(&random_bytes::<32>()?));
     let hash = secret_hash(&secret);
     Ok((secret, hash))
 }

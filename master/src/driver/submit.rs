@@ -141,15 +141,16 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
 
     fn check_queue_takes(&self, request: &Request) -> Result<(), SubmitRefusal> {
         self.engine.admit(request.is_by_admin)?;
+        let revokes = || self.engine.cluster().is_some_and(|it| request.op.only_reduces_rights(it));
         if let Some(project) = &request.confined_to {
             let active = self.engine.jobs().filter(|job| !job.over()).map(|job| &job.submission.context);
-            if active.filter(|it| it.is_confined && it.project == request.confined_to).count()
-                >= TEAM_JOBS_MAX
-            {
+            let count = active.filter(|it| it.confined_to() == Some(project)).count();
+            // A project's admin must be able to stop a member who has filled its queue.
+            if count >= 2 * TEAM_JOBS_MAX || (count >= TEAM_JOBS_MAX && !revokes()) {
                 return Err(SubmitRefusal::ProjectFull(project.name.to_string()));
             }
         }
-        if self.queue.drained && !request.op.properties().revokes {
+        if self.queue.drained && !revokes() {
             return Err(SubmitRefusal::Drained);
         }
         Ok(())

@@ -3,7 +3,7 @@
 //! | modules | contents |
 //! |---|---|
 //! | [`cluster_handle`] | shared access to the configuration, the nodes and the driver |
-//! | `reconcile`, `sessions`, `failed_logins` | the parts that reconcilers share, such as back-off and submission; logins |
+//! | `reconcile`, `sessions`, `second_factor`, `failed_logins` | the parts that reconcilers share, such as back-off and submission; logins |
 //! | [`events`], `backups` | the event log, problems and notifications; the records of backups |
 //! | `upkeep_records` | the calendar of history, and the results of scheduled checks |
 //! | [`hosts`] | enrolment, host facts, the hook set, images and the master address |
@@ -27,6 +27,7 @@ pub mod master;
 pub(crate) mod offsite;
 pub(crate) mod reconcile;
 pub(crate) mod roll;
+pub(crate) mod second_factor;
 pub(crate) mod sessions;
 pub(crate) mod state;
 pub(crate) mod upkeep;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tonic::Status;
 use uuid::Uuid;
 
-use super::cluster_handle::ClusterHandle;
+use super::{cluster_handle::ClusterHandle, second_factor::Factors};
 use crate::{
     driver::Command,
     store::{Batch, Records, ValueError, decode, encode, keys, with_prefix},
@@ -27,10 +27,13 @@ struct Session {
     /// That of the user or the provider at the login.
     stamp: Uuid,
     expires_ms: u64,
+    /// Whether its login had a second factor.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_factor: bool,
 }
 
-#[derive(Debug)]
 pub(crate) struct Sessions {
+    pub(crate) factors: Factors,
     /// By the key of the record.
     all: RwLock<BTreeMap<String, Session>>,
     /// Keeps memory and store in the same order.
@@ -46,6 +49,7 @@ impl Sessions {
         let all =
             with_prefix(records, keys::SESSION).map(|(key, text)| Ok((key.clone(), decode(key, text)?)));
         Ok(Sessions {
+            factors: Factors::load(records)?,
             all: RwLock::new(all.collect::<Result<_, ValueError>>()?),
             writing: Default::default(),
         })
@@ -53,11 +57,15 @@ impl Sessions {
 
     /// Returns the user of a session that is still valid.
     pub(crate) fn caller(&self, access: &Access, hash: &str) -> Option<Caller> {
-        let Session { subject, groups, stamp, expires_ms } = lock_read(&self.all).get(&key(hash))?.clone();
+        let Session { subject, groups, stamp, expires_ms, has_factor } =
+            lock_read(&self.all).get(&key(hash))?.clone();
         let (caller, present) = if subject.kind == CallerKind::Oidc {
             (Caller { groups, ..Caller::new(subject.kind, subject.name) }, access.oidc.as_ref()?.1)
         } else {
             let user = access.user(&subject.name)?;
+            if !has_factor && self.factors.is_needed(access, user) {
+                return None;
+            }
             (user.caller()?, user.stamp)
         };
         (stamp == present && wall_clock_ms() < expires_ms).then_some(caller)
@@ -69,6 +77,7 @@ impl Sessions {
         handle: &ClusterHandle,
         caller: &Caller,
         stamp: Uuid,
+        has_factor: bool,
     ) -> Result<String, Status> {
         let (secret, hash) =
             new_session().map_err(|error| Status::internal(format!("cannot draw a secret: {error}")))?;
@@ -79,8 +88,13 @@ impl Sessions {
             self.oldest_of(USER_SESSIONS_MAX, |it| it.subject == subject)
                 .or_else(|| self.oldest_of(SESSIONS_MAX, |_| true)),
         );
-        let session =
-            Session { subject, groups: caller.groups.clone(), stamp, expires_ms: now_ms + LIFETIME_MS };
+        let session = Session {
+            subject,
+            groups: caller.groups.clone(),
+            stamp,
+            expires_ms: now_ms + LIFETIME_MS,
+            has_factor,
+        };
         self.commit(handle, ended, Some((key(&hash), session))).await.map(|()| secret)
     }
 

@@ -4,7 +4,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use muster_core::{
     access::{CallerKind, Project},
-    names::{ProjectName, UserName},
+    names::ProjectName,
 };
 use muster_proto::{
     convert::access as convert,
@@ -34,6 +34,12 @@ impl AccessService for AccessGrpc {
             caller: Some((&call.who.caller).into()),
             cluster_role: convert::role_name(rights.cluster),
             project_roles: roles.collect(),
+            administered_projects: Vec::from_iter(
+                rights
+                    .administered
+                    .iter()
+                    .filter_map(|uuid| Some(cluster.as_ref()?.project(*uuid)?.name.to_string())),
+            ),
             view: match call.is_confined() {
                 true => {
                     rights.projects.keys().fold("projects".to_owned(), |key, uuid| format!("{key}/{uuid}"))
@@ -75,36 +81,7 @@ impl AccessService for AccessGrpc {
 
     async fn list_access(&self, request: Request<v1::ListAccessRequest>) -> Answer<v1::ListAccessResponse> {
         let (call, cluster) = (ClientRequest::of(&request)?, self.term.handle.cluster()?);
-        let (access, caller, owner) = (&cluster.access, &call.who.caller, call.who.caller.owner());
-        let is_shown = |user: &UserName| {
-            call.is_admin() || (owner.kind == CallerKind::Password && owner.name == user.as_str())
-        };
-        let grants = if call.is_admin() {
-            Vec::from_iter(access.grants.values())
-        } else {
-            access.grants_of(caller).collect()
-        };
-        let mut grants = Vec::from_iter(grants.into_iter().flat_map(|it| convert::grant_infos(&cluster, it)));
-        let mut tokens = Vec::from_iter(
-            access
-                .tokens
-                .values()
-                .filter(|it| is_shown(&it.user))
-                .map(|it| convert::token_info(&cluster, it)),
-        );
-        tokens.sort_by(|one, other| (&one.user, &one.name).cmp(&(&other.user, &other.name)));
-        if caller.kind == CallerKind::Token && call.is_confined() {
-            // It may be narrower than its user.
-            tokens.retain(|it| caller.name.split_once('/') == Some((&it.user, &it.name)));
-            grants.retain(|grant| {
-                cluster
-                    .projects_of(&call.who.rights)
-                    .any(|it| grant.project.as_deref() == Some(it.name.as_str()))
-            });
-        }
-        let users = access.users.values().filter(|it| is_shown(&it.name)).map(convert::user_info).collect();
-        let oidc = access.oidc.as_ref().filter(|_| call.is_admin()).map(|(it, _)| convert::provider_info(it));
-        Ok(Response::new(v1::ListAccessResponse { users, tokens, grants, oidc }))
+        Ok(Response::new(super::access_list::list(&self.term, &call, &cluster)))
     }
 
     async fn check_oidc(&self, _: Request<v1::CheckOidcRequest>) -> Answer<v1::CheckOidcResponse> {

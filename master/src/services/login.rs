@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use muster_core::access::{Access, Caller, CallerKind, OidcIdentity, OidcProvider, Subject};
+use muster_core::{
+    access::{Access, Caller, CallerKind, OidcIdentity, OidcProvider, Subject, User},
+    ops::NeededRelease,
+};
 use muster_host::web::Password;
 use muster_proto::v1::{self, login_request::Proof, login_service_server::LoginService};
 use tokio::{sync::Semaphore, task::spawn_blocking};
@@ -13,7 +16,7 @@ use super::{
     access::{ClientRequest, oidc},
     permits::in_turn,
 };
-use crate::leader::{failed_logins::Evidence, sessions::LIFETIME_MS, state::LeaderState};
+use crate::leader::{failed_logins::Evidence, jobs::admission, sessions::LIFETIME_MS, state::LeaderState};
 
 /// The groups that a refusal names.
 const GROUPS_SHOWN: usize = 10;
@@ -36,19 +39,19 @@ fn gateway<T>(request: &Request<T>) -> Result<Arc<ClientRequest>, Status> {
     Ok(call)
 }
 
-async fn by_password(
+async fn by_password<'a>(
     call: &ClientRequest,
-    access: &Access,
+    access: &'a Access,
     proof: v1::PasswordProof,
-) -> Result<(Caller, Uuid), Status> {
+) -> Result<&'a User, Status> {
     let wrong = || Status::unauthenticated("wrong username or password");
     // An unknown name is not recorded: it may be a password in the wrong field.
     let user = access.user(&proof.name).ok_or_else(wrong)?;
     call.audit(|it| it.target.clone_from(&proof.name));
-    let (caller, hash) = user.caller().zip(user.password_hash.clone()).ok_or_else(wrong)?;
+    let hash = user.password_hash.clone().filter(|_| !user.disabled).ok_or_else(wrong)?;
     let verify = move || Password::Argon2(hash.0).verify(&proof.name, &proof.password);
     let is_right = in_turn(&HASHES, async { spawn_blocking(verify).await }).await?;
-    is_right.unwrap_or(false).then_some((caller, user.stamp)).ok_or_else(wrong)
+    is_right.unwrap_or(false).then_some(user).ok_or_else(wrong)
 }
 
 async fn by_oidc(
@@ -82,6 +85,47 @@ impl Logins {
         self.0.failed_logins.record(refusal.message(), evidence);
         refusal
     }
+
+    /// Asks a user whose password is right for a second factor.
+    async fn challenge(
+        &self,
+        call: &ClientRequest,
+        user: &User,
+        proof: &v1::PasswordProof,
+    ) -> Answer<v1::LoginResponse> {
+        let (handle, factors) = (&self.0.handle, &self.0.sessions.factors);
+        if !proof.accepts_challenge {
+            return Err(Status::unauthenticated(format!(
+                "{} logs in with a second factor: use an API token here",
+                user.name
+            )));
+        }
+        let cluster = handle.cluster()?;
+        if !factors.has(user) {
+            // An older master would let the password alone pass.
+            admission::check_candidates(handle, &cluster, NeededRelease::SECOND_FACTORS).await?;
+        }
+        let challenge = Some(factors.challenge(handle, &cluster, user, proof).await?);
+        call.audit(|it| "LoginChallenge".clone_into(&mut it.action));
+        Ok(Response::new(v1::LoginResponse { challenge, ..v1::LoginResponse::default() }))
+    }
+
+    /// Checks the second step of a login, and returns its user and any new recovery codes.
+    async fn by_code(
+        &self,
+        call: &ClientRequest,
+        proof: &v1::CodeProof,
+    ) -> Result<(User, Vec<String>), Status> {
+        let (handle, sessions) = (&self.0.handle, &self.0.sessions);
+        call.audit(|it| it.target = sessions.factors.user_of(&proof.ticket).unwrap_or_default());
+        let proved = sessions.factors.answer(handle, proof).await?;
+        if !proved.recovery_codes.is_empty() {
+            call.audit(|it| "with a new second factor".clone_into(&mut it.detail));
+            let subject = Subject { kind: CallerKind::Password, name: proved.user.name.to_string() };
+            sessions.end_all(handle, &subject).await?;
+        }
+        Ok((proved.user, proved.recovery_codes))
+    }
 }
 
 impl LoginService for Logins {
@@ -104,8 +148,26 @@ impl LoginService for Logins {
         let call = gateway(&request)?;
         let access = self.0.handle.view.cluster().map(|it| it.access.clone()).unwrap_or_default();
         let mut evidence = Evidence::default();
-        let (user, stamp) = match request.into_inner().proof {
-            Some(Proof::Password(proof)) => by_password(&call, &access, proof).await?,
+        let (proof, mut recovery_codes) = (request.into_inner().proof, Vec::new());
+        let has_factor = matches!(proof, Some(Proof::Code(_)));
+        let stored = |user: &User| {
+            user.caller()
+                .map(|caller| (caller, user.stamp))
+                .ok_or_else(|| Status::unauthenticated("the user is disabled"))
+        };
+        let (user, stamp) = match proof {
+            Some(Proof::Password(proof)) => {
+                let user = by_password(&call, &access, proof.clone()).await?;
+                if proof.enrols || self.0.sessions.factors.is_needed(&access, user) {
+                    return self.challenge(&call, user, &proof).await;
+                }
+                stored(user)?
+            }
+            Some(Proof::Code(proof)) => {
+                let (user, codes) = self.by_code(&call, &proof).await?;
+                recovery_codes = codes;
+                stored(&user)?
+            }
             Some(Proof::Oidc(proof)) => match by_oidc(&access, proof, &mut evidence).await {
                 Ok(identified) => identified,
                 Err(refusal) => return Err(self.failed(refusal, evidence)),
@@ -118,11 +180,13 @@ impl LoginService for Logins {
         if user.role.is_none() && user.kind == CallerKind::Oidc {
             return Err(self.failed(without_role(&user), evidence));
         }
-        let session = self.0.sessions.begin(&self.0.handle, &user, stamp).await?;
+        let session = self.0.sessions.begin(&self.0.handle, &user, stamp, has_factor).await?;
         Ok(Response::new(v1::LoginResponse {
             session,
             lifetime_ms: LIFETIME_MS,
             caller: Some((&user).into()),
+            challenge: None,
+            recovery_codes,
         }))
     }
 

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `operation` | job submission |
 //! | `access` | authentication, authorization and auditing of every call |
-//! | `directory`, `login`, `audit` | projects, users and grants, sessions, and the search of the audit trail |
+//! | `directory`, `access_list`, `login`, `audit` | projects, users and grants, sessions, and the search of the audit trail |
 //! | `job_access`, `reduced` | what a confined caller gets of jobs and queries |
 //! | `job`, `job_list`, `job_filters` | listing, watching, canceling and archiving jobs, and the queue |
 //! | `query`, `summary`, `groups`, `oses`, `schedules`, `watch` | lists, details and change notifications |
@@ -19,6 +19,7 @@
 //! | `permits` | concurrency limits for expensive requests |
 
 mod access;
+mod access_list;
 mod audit;
 mod backup;
 mod command;

@@ -192,6 +192,8 @@ pub fn issued(fingerprint: &Fingerprint) -> String {
 pub const ACCESS: &str = "access/";
 /// The prefix of the keys of login sessions, which the hash of the secret follows.
 pub const SESSION: &str = "session/";
+/// The prefix of the keys of second factors, which the user's name follows.
+pub const SECOND_FACTOR: &str = "second_factor/";
 /// The number of entries that each ring of the audit trail has received. The entries are in the archive, below this key.
 pub const AUDIT: &str = "audit";
 
@@ -202,6 +204,7 @@ pub fn access(key: &Key) -> String {
         Key::Token(hash) => format!("{ACCESS}token/{hash}"),
         Key::Grants(grantee) => format!("{ACCESS}grants/{grantee}"),
         Key::Oidc => format!("{ACCESS}oidc"),
+        Key::LoginPolicy => format!("{ACCESS}login_policy"),
     }
 }
 

@@ -241,16 +241,19 @@ pub fn project_info(cluster: &Cluster, project: &Project) -> v1::ProjectInfo {
     }
 }
 
-pub fn user_info(user: &User) -> v1::UserInfo {
+pub fn user_info(cluster: &Cluster, user: &User, has_second_factor: bool) -> v1::UserInfo {
     v1::UserInfo {
         name: user.name.to_string(),
         groups: fields::all_texts(user.groups.clone()),
         has_password: user.password_hash.is_some(),
         disabled: user.disabled,
+        project: user.project.map(|it| cluster.project_name(it).to_owned()),
+        has_second_factor,
+        requires_second_factor: cluster.access.requires_second_factor(user),
     }
 }
 
-pub fn token_info(cluster: &Cluster, token: &Token) -> v1::ApiTokenInfo {
+pub fn token_info(cluster: &Cluster, token: &Token, last_used_ms: Option<u64>) -> v1::ApiTokenInfo {
     v1::ApiTokenInfo {
         user: token.user.to_string(),
         name: token.name.to_string(),
@@ -258,11 +261,13 @@ pub fn token_info(cluster: &Cluster, token: &Token) -> v1::ApiTokenInfo {
         project: token.project.map(|it| cluster.project_name(it).to_owned()),
         created_ms: token.created_ms,
         expires_ms: token.expires_ms,
+        creator: token.creator.clone().write(),
+        last_used_ms,
     }
 }
 
 pub fn grant_infos(cluster: &Cluster, grants: &Grants) -> impl Iterator<Item = v1::GrantAdd> {
-    grants.rights.iter().map(|(project, role)| v1::GrantAdd {
+    grants.rights.granted().map(|(project, role)| v1::GrantAdd {
         subject: grants.grantee.subject.to_string(),
         is_group: grants.grantee.is_group,
         project: project.map(|it| cluster.project_name(it).to_owned()),

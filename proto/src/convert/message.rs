@@ -19,7 +19,7 @@ use muster_core::{
     networks::{MacPrefix, Subnet, Subnet6},
     node_access::FilePath,
     offsite::{Location, SnapshotId},
-    ops::{Change, EvacuationScope, Hotplug, IpChange, RebootKind, RollAction},
+    ops::{Change, EvacuationScope, FactorRule, Hotplug, IpChange, RebootKind, RollAction},
     storage::{PoolKind, PoolName},
     tags::{Tag, TagObject, Tags},
 };
@@ -93,6 +93,8 @@ texts! {
     TokenName: |field, text| TokenName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
     Subject: super::access::subject, |subject| subject.to_string();
     ClientRole: super::access::role, |role| role.as_str().to_owned();
+    FactorRule: |field, text| FactorRule::parse(text).ok_or_else(|| WireError::wrong(field, text, FactorRule::EXPECTED)),
+        |rule| rule.as_str().to_owned();
     GenerationName: |field, text| GenerationName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
     FilePath: |field, text| text.parse().map_err(|source| WireError::Allowed { field, source }), Into::into;
     TimeOfDay: |field, text| TimeOfDay::parse(text).ok_or_else(|| WireError::wrong(field, text, TimeOfDay::EXPECTED)), Into::into;

@@ -195,6 +195,7 @@ operations! {
     InstanceRename { instance, new_name }
     InstanceShutdown { instance, timeout_s, fenced, force }
     JobRepair { job }
+    LoginPolicySet { requires_second_factor }
     MirrorAdd { instance, disk, node, placement }
     MirrorRemove { instance, disk, disk_id }
     MirrorsSettle { instance }
@@ -238,8 +239,8 @@ operations! {
     TagsSet { object, tags }
     TokenAdd { user, name, secret_sha256, lifetime_ms, role, project }
     TokenRemove { user, name }
-    UserAdd { name, password_hash, groups }
-    UserModify { name, password_hash, add_groups, remove_groups, disabled }
+    UserAdd { name, password_hash, groups, project, second_factor }
+    UserModify { name, password_hash, add_groups, remove_groups, disabled, second_factor, reset_second_factor }
     UserRemove { name };
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,

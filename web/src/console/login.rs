@@ -33,7 +33,7 @@ pub(super) async fn submit(
     from: IpAddr,
 ) -> Result<Response<Body>, Refusal> {
     let [name, password, wanted] = ["name", "password", "next"].map(|field| value_of(values, field));
-    let proof = PasswordProof { name: name.to_owned(), password: password.to_owned() };
+    let proof = PasswordProof { name: name.to_owned(), password: password.to_owned(), ..Default::default() };
     let cookie = match auth.log_in(from, proof).await {
         Ok(Login::File(stamp)) => sessions.begin(name, stamp)?,
         Ok(Login::Cluster(session)) => cluster_cookie(&session),

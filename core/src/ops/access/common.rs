@@ -3,13 +3,13 @@
 use uuid::Uuid;
 
 use crate::{
-    access::{Grantee, Grants, Key, Record, Token, User},
+    access::{CallerKind, Grantee, Grants, Key, Record, Subject, Token, User},
     certificates::ClientRole,
     edit::Edit,
     locks::{LockName, Locks},
     model::Cluster,
     names::{ProjectName, UserName},
-    ops::{Plan, Refusal},
+    ops::{CheckInput, Plan, Refusal},
 };
 
 /// Each job of a user records them.
@@ -26,6 +26,41 @@ pub(super) fn put(record: Record) -> Edit {
 pub(super) fn user<'a>(cluster: &'a Cluster, name: &str) -> Result<&'a User, Refusal> {
     let known = cluster.access.users.keys().map(UserName::as_str);
     cluster.access.user(name).ok_or_else(|| Refusal::unknown("user", name, known))
+}
+
+/// Looks up a user whom the job's caller manages. A project's admin gets no suggestions, which would name other users.
+pub(super) fn managed_user<'a>(given: CheckInput<'a>, name: &UserName) -> Result<&'a User, Refusal> {
+    let Some(project) = given.context.confined_to() else { return user(given.cluster, name.as_str()) };
+    let found = given.cluster.access.users.get(name).filter(|it| it.project == Some(project.uuid));
+    found.ok_or_else(|| {
+        Refusal::not_found(format!("project {} has no user {name}", project.name)).about("user", name)
+    })
+}
+
+/// Refuses rights that would reach beyond the project of a user, whose admins can log in as that user.
+pub(super) fn refuse_outside(cluster: &Cluster, user: &User, what: &str) -> Result<(), Refusal> {
+    let Some(project) = user.project else { return Ok(()) };
+    Err(Refusal::policy_violation(format!(
+        "user {} is managed by the admins of project {}, and so cannot have {what}",
+        user.name,
+        cluster.project_name(project)
+    )))
+}
+
+/// Names the tokens of other users that someone has made, and that outlast that person's access.
+pub(super) fn created_tokens_warning(cluster: &Cluster, name: &UserName) -> Option<String> {
+    let is_by_user =
+        |creator: &Subject| creator.kind == CallerKind::Password && creator.name == name.as_str();
+    let tokens = cluster
+        .access
+        .tokens
+        .values()
+        .filter(|it| it.user != *name && it.creator.as_ref().is_some_and(is_by_user));
+    let mut names = Vec::from_iter(tokens.map(|it| format!("{}/{}", it.user, it.name)));
+    names.sort();
+    (!names.is_empty()).then(|| {
+        format!("{name} has made these tokens for others, and they stay valid: {}", names.join(", "))
+    })
 }
 
 pub(super) fn put_user(user: User) -> Result<Plan, Refusal> {
@@ -46,7 +81,8 @@ pub(in crate::ops) fn scope(
 ) -> Result<Option<Uuid>, Refusal> {
     if project.is_some() && role == Some(ClientRole::Admin) {
         return Err(Refusal::invalid(
-            "the role admin exists only on the whole cluster: use operator in a project".to_owned(),
+            "a certificate cannot be a project's admin: sign it as an operator, and add a grant for it"
+                .to_owned(),
         ));
     }
     project.map(|name| Ok(cluster.project_named(name)?.uuid)).transpose()
@@ -60,7 +96,7 @@ pub(super) fn set_role(
     role: Option<ClientRole>,
 ) -> (Option<ClientRole>, Edit) {
     let mut rights = cluster.access.grants.get(&grantee).map(|it| it.rights.clone()).unwrap_or_default();
-    let former = rights.set(project, role);
+    let former = rights.grant(project, role);
     match rights.highest() {
         Some(_) => (former, put(Record::Grants(Grants { grantee, rights }))),
         None => (former, Edit::AccessRemove { key: Key::Grants(grantee) }),

@@ -15,6 +15,9 @@ use crate::{
     },
 };
 
+/// Bounds what the admin of a project adds to the store.
+const PROJECT_GRANTS_MAX: usize = 500;
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantAdd {
     pub subject: Subject,
@@ -44,10 +47,12 @@ impl Operation for GrantAdd {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties {
-            needs_release: self.project.is_some().then_some(NeededRelease::ACCESS),
-            ..Properties::default()
-        }
+        let needed = if self.role == ClientRole::Admin {
+            NeededRelease::PROJECT_ADMINS
+        } else {
+            NeededRelease::ACCESS
+        };
+        Properties { needs_release: self.project.is_some().then_some(needed), ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {
@@ -56,14 +61,21 @@ impl Operation for GrantAdd {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         let (cluster, Subject { kind, name }) = (given.cluster, &self.subject);
-        let project = common::scope(cluster, self.project.as_ref(), Some(self.role))?;
+        let project = common::scope(cluster, self.project.as_ref(), None)?;
+        let is_confined = given.context.is_confined;
         let grantee = Grantee { is_group: self.is_group, subject: self.subject.clone() };
         let mut on_cluster = cluster.access.grants.get(&grantee).and_then(|it| it.rights.cluster);
         match (kind, self.is_group) {
-            (CallerKind::Password, false) => _ = common::user(cluster, name)?,
+            (CallerKind::Password, false) => {
+                let known = cluster.access.users.keys().map(|it| it.as_str()).filter(|_| !is_confined);
+                let user = cluster.access.user(name).ok_or_else(|| Refusal::unknown("user", name, known))?;
+                if user.project != project {
+                    common::refuse_outside(cluster, user, "a role elsewhere")?;
+                }
+            }
             (CallerKind::Certificate, false) => {
                 let client = cluster.clients.values().find(|it| it.name.as_str() == name);
-                let known = cluster.clients.keys().map(|it| it.as_str());
+                let known = cluster.clients.keys().map(|it| it.as_str()).filter(|_| !is_confined);
                 let client = client.ok_or_else(|| Refusal::unknown("client", name, known))?;
                 on_cluster = on_cluster.max(client.project.is_none().then_some(client.role));
             }
@@ -77,12 +89,20 @@ impl Operation for GrantAdd {
                 ));
             }
         }
+        let others = cluster.access.grants.values().filter(|it| it.grantee != grantee);
+        let granted =
+            others.filter(|it| project.is_some_and(|project| it.rights.projects.contains_key(&project)));
+        if is_confined && granted.count() >= PROJECT_GRANTS_MAX {
+            return Err(Refusal::no_capacity(format!(
+                "the project has {PROJECT_GRANTS_MAX} grants: remove one first"
+            )));
+        }
         let mut plan = Plan::new();
         let mut groups = cluster.access.users.values().flat_map(|user| &user.groups);
         if self.is_group && *kind == CallerKind::Password && groups.all(|group| group.as_str() != name) {
             plan.warnings.push(format!("no user of the cluster is in group {name} yet"));
         }
-        if let Some(role) = on_cluster.filter(|_| project.is_some()) {
+        if let Some(role) = on_cluster.filter(|_| project.is_some() && !is_confined) {
             plan.warnings.push(format!("{grantee} keeps the role {} on the whole cluster", role.as_str()));
         }
         Ok(plan.edit(common::set_role(cluster, grantee, project, Some(self.role)).1))

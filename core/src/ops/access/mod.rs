@@ -3,6 +3,7 @@
 mod common;
 pub(super) mod grant_add;
 pub(super) mod grant_remove;
+pub(super) mod login_policy_set;
 pub(super) mod oidc_set;
 pub(super) mod project_add;
 pub(super) mod project_modify;

@@ -49,7 +49,9 @@ impl Operation for ProjectRemove {
         let instances = cluster.instances.in_project(uuid).map(|it| format!("instance {}", it.name));
         let backups = cluster.exports.values().filter(|it| it.project == Some(uuid));
         let clients = cluster.clients.values().filter(|it| it.project == Some(uuid));
+        let users = cluster.access.users.values().filter(|it| it.project == Some(uuid));
         let mut contents = instances
+            .chain(users.map(|it| format!("user {}", it.name)))
             .chain(backups.map(|it| format!("{} on {}", it.describe(), it.node)))
             .chain(clients.map(|it| format!("the certificate of client {}", it.name)));
         if let Some(first) = contents.next() {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::common;
 use crate::{
-    access::{Key, Record, Secret, Token},
+    access::{Caller, Key, Record, Secret, Token},
     certificates::ClientRole,
     edit::Edit,
     locks::Locks,
@@ -65,7 +65,7 @@ impl Operation for TokenAdd {
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         let (cluster, access) = (given.cluster, &given.cluster.access);
         let TokenAdd { user, name, secret_sha256, lifetime_ms, role, project } = self.clone();
-        common::user(cluster, user.as_str())?;
+        common::managed_user(given, &user)?;
         let own = Vec::from_iter(access.tokens.values().filter(|it| it.user == user));
         if own.iter().any(|it| it.name == name) || access.tokens.contains_key(&secret_sha256.0) {
             return Err(Refusal::already_exists(
@@ -89,8 +89,9 @@ impl Operation for TokenAdd {
         }
         let (project, created_ms) = (common::scope(cluster, project.as_ref(), None)?, given.context.now_ms);
         let expires_ms = created_ms + if lifetime_ms == 0 { DAYS_DEFAULT * DAY_MS } else { lifetime_ms };
-        let token = Token { user, name, secret_sha256, role, project, created_ms, expires_ms };
-        let held = access.bearer(&token).and_then(|(_, rights)| rights.highest());
+        let creator = given.context.caller.as_deref().map(Caller::owner);
+        let token = Token { user, name, secret_sha256, role, project, created_ms, expires_ms, creator };
+        let held = access.bearer(&token).and_then(|(_, rights)| rights.granted().map(|(_, role)| role).max());
         if held.is_none() || held < role {
             let held = held.map_or("none", ClientRole::as_str);
             plan.warnings

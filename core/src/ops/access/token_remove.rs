@@ -47,6 +47,9 @@ impl Operation for TokenRemove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
+        if given.context.is_confined {
+            common::managed_user(given, &self.user)?;
+        }
         let mut edits =
             common::remove_tokens(given.cluster, |it| it.user == self.user && it.name == self.name);
         let unknown = || {

@@ -1,24 +1,53 @@
 //! OP_USER_ADD: adds a user to the cluster's store.
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
-use super::common;
+use super::{common, login_policy_set::FactorRule};
 use crate::{
     access::{Secret, User},
     locks::Locks,
     model::Cluster,
-    names::{GroupName, UserName},
+    names::{GroupName, ProjectName, UserName},
     ops::{
         CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
         SubmitContext, examples,
     },
 };
 
+const PROJECT_USERS_MAX: usize = 100;
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserAdd {
     pub name: UserName,
     pub password_hash: Option<Secret>,
     pub groups: Vec<GroupName>,
+    /// The project whose admins manage the user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<ProjectName>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second_factor: Option<FactorRule>,
+}
+
+impl UserAdd {
+    /// Returns the project that is to manage the user.
+    fn check_project(&self, cluster: &Cluster, name: &ProjectName) -> Result<Uuid, Refusal> {
+        let project = cluster.project_named(name)?;
+        if !project.is_prefix_of(self.name.as_str()) {
+            return Err(Refusal::invalid(format!(
+                "the users of project {name} have names such as {name}.{}",
+                self.name
+            )));
+        }
+        if cluster.access.users.values().filter(|it| it.project == Some(project.uuid)).count()
+            >= PROJECT_USERS_MAX
+        {
+            return Err(Refusal::no_capacity(format!(
+                "project {name} has {PROJECT_USERS_MAX} users: remove one first"
+            )));
+        }
+        Ok(project.uuid)
+    }
 }
 
 impl Operation for UserAdd {
@@ -43,7 +72,12 @@ impl Operation for UserAdd {
     }
 
     fn properties(&self) -> Properties {
-        Properties { needs_release: Some(NeededRelease::ACCESS), ..Properties::default() }
+        let needed = match (&self.project, self.second_factor) {
+            (Some(_), _) => NeededRelease::PROJECT_ADMINS,
+            (None, Some(_)) => NeededRelease::SECOND_FACTORS,
+            (None, None) => NeededRelease::ACCESS,
+        };
+        Properties { needs_release: Some(needed), ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {
@@ -54,9 +88,19 @@ impl Operation for UserAdd {
         if given.cluster.access.users.contains_key(&self.name) {
             return Err(Refusal::already_exists(format!("user {} already exists", self.name)));
         }
-        let UserAdd { name, password_hash, groups } = self.clone();
-        let groups = groups.into_iter().collect();
-        common::put_user(User { name, password_hash, groups, disabled: false, stamp: given.context.seed })
+        let mut user = User {
+            password_hash: self.password_hash.clone(),
+            groups: self.groups.iter().cloned().collect(),
+            requires_second_factor: self.second_factor.and_then(FactorRule::is_required),
+            ..User::new(self.name.clone(), given.context.seed)
+        };
+        if let Some(name) = &self.project {
+            user.project = Some(self.check_project(given.cluster, name)?);
+        }
+        if !user.groups.is_empty() {
+            common::refuse_outside(given.cluster, &user, "groups")?;
+        }
+        common::put_user(user)
     }
 
     fn plan(&self, _given: CheckInput<'_>, plan: &Plan) -> Plan {
@@ -68,6 +112,8 @@ impl Operation for UserAdd {
             name: examples::label("bob"),
             password_hash: None,
             groups: vec![examples::label("devs")],
+            project: None,
+            second_factor: Some(FactorRule::Required),
         };
         vec![(examples::with_team(), examples::context(), op)]
     }

@@ -1,16 +1,16 @@
-//! OP_USER_MODIFY: changes a user's password or groups, or disables the user.
+//! OP_USER_MODIFY: changes a user's password, groups or second factor, or disables the user.
 
 use serde::{Deserialize, Serialize};
 
-use super::common;
+use super::{common, login_policy_set::FactorRule};
 use crate::{
     access::Secret,
     locks::Locks,
     model::Cluster,
     names::{GroupName, UserName},
     ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
-        examples,
+        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, examples,
     },
 };
 
@@ -21,6 +21,31 @@ pub struct UserModify {
     pub add_groups: Vec<GroupName>,
     pub remove_groups: Vec<GroupName>,
     pub disabled: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second_factor: Option<FactorRule>,
+    /// Makes the user's second factor and recovery codes invalid.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reset_second_factor: bool,
+}
+
+impl UserModify {
+    /// Whether it changes at most the password.
+    pub(in crate::ops) fn is_password_only(&self) -> bool {
+        let UserModify {
+            name: _,
+            password_hash: _,
+            add_groups,
+            remove_groups,
+            disabled,
+            second_factor,
+            reset_second_factor,
+        } = self;
+        add_groups.is_empty()
+            && remove_groups.is_empty()
+            && disabled.is_none()
+            && second_factor.is_none()
+            && !reset_second_factor
+    }
 }
 
 impl Operation for UserModify {
@@ -45,7 +70,12 @@ impl Operation for UserModify {
     }
 
     fn properties(&self) -> Properties {
-        Properties { revokes: self.disabled == Some(true), ..Properties::default() }
+        let has_factor = self.second_factor.is_some() || self.reset_second_factor;
+        Properties {
+            revokes: self.disabled == Some(true),
+            needs_release: has_factor.then_some(NeededRelease::SECOND_FACTORS),
+            ..Properties::default()
+        }
     }
 
     fn locks(&self) -> Locks {
@@ -53,13 +83,24 @@ impl Operation for UserModify {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
-        let mut user = common::user(given.cluster, self.name.as_str())?.clone();
-        let UserModify { name, password_hash, add_groups, remove_groups, disabled } = self.clone();
-        if password_hash.is_none() && disabled.is_none() && add_groups.is_empty() && remove_groups.is_empty()
-        {
+        let mut user = common::managed_user(given, &self.name)?.clone();
+        let UserModify {
+            name,
+            password_hash,
+            add_groups,
+            remove_groups,
+            disabled,
+            second_factor,
+            reset_second_factor,
+        } = self.clone();
+        if password_hash.is_none() && self.is_password_only() {
             return Err(Refusal::invalid(
-                "nothing to change: specify a password, groups, or whether it is disabled".to_owned(),
+                "nothing to change: specify a password, groups, the second factor, or whether it is disabled"
+                    .to_owned(),
             ));
+        }
+        if !add_groups.is_empty() {
+            common::refuse_outside(given.cluster, &user, "groups")?;
         }
         for group in remove_groups {
             user.groups
@@ -67,12 +108,22 @@ impl Operation for UserModify {
                 .ok_or_else(|| Refusal::wrong_state(format!("user {name} is not in group {group}")))?;
         }
         user.groups.extend(add_groups);
-        if password_hash.is_some() || disabled == Some(true) {
+        if let Some(rule) = second_factor {
+            user.requires_second_factor = rule.is_required();
+        }
+        if reset_second_factor {
+            user.factor_stamp = given.context.seed;
+        }
+        if password_hash.is_some() || disabled == Some(true) || reset_second_factor {
             user.stamp = given.context.seed;
         }
         user.password_hash = password_hash.or(user.password_hash);
         user.disabled = disabled.unwrap_or(user.disabled);
-        common::put_user(user)
+        let mut plan = common::put_user(user)?;
+        if disabled == Some(true) {
+            plan.warnings.extend(common::created_tokens_warning(given.cluster, &name));
+        }
+        Ok(plan)
     }
 
     fn plan(&self, _given: CheckInput<'_>, plan: &Plan) -> Plan {
@@ -86,6 +137,8 @@ impl Operation for UserModify {
             add_groups: vec![examples::label("devs")],
             remove_groups: Vec::new(),
             disabled: Some(true),
+            second_factor: Some(FactorRule::Default),
+            reset_second_factor: true,
         };
         vec![(examples::with_team(), examples::context(), op)]
     }

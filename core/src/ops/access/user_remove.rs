@@ -48,11 +48,15 @@ impl Operation for UserRemove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
-        common::user(given.cluster, self.name.as_str())?;
+        common::managed_user(given, &self.name)?;
         let subject = Subject { kind: CallerKind::Password, name: self.name.to_string() };
         let keys = [Key::Grants(Grantee { is_group: false, subject }), Key::User(self.name.clone())];
         let tokens = common::remove_tokens(given.cluster, |token| token.user == self.name);
-        Ok(tokens.chain(keys.map(|key| Edit::AccessRemove { key })).fold(Plan::new(), Plan::edit))
+        let plan = Plan {
+            warnings: Vec::from_iter(common::created_tokens_warning(given.cluster, &self.name)),
+            ..Plan::new()
+        };
+        Ok(tokens.chain(keys.map(|key| Edit::AccessRemove { key })).fold(plan, Plan::edit))
     }
 
     fn plan(&self, _given: CheckInput<'_>, plan: &Plan) -> Plan {

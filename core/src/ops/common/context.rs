@@ -85,6 +85,9 @@ pub struct SubmitContext {
     /// Whether it reads the data of another project. Its records name both, so the members of neither see it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub spans_projects: bool,
+    /// Whether its caller has since lost the right to submit it. It and its children then do not begin.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_revoked: bool,
     #[serde(default, skip_serializing_if = "Precondition::is_empty")]
     pub precondition: Precondition,
     /// Set in the dry run of a description's step: the earlier steps, whose effects its check and its hooks see.

@@ -33,7 +33,7 @@ pub struct Properties {
     pub probes_new_pool: bool,
     /// The results of its post scripts are part of its own (hook rule R7).
     pub post_hooks_decide: bool,
-    /// It takes access away, so a drained queue accepts it.
+    /// It takes access away in any configuration: see [`Op::only_reduces_rights`].
     pub revokes: bool,
     /// A violation of the instance policy is only a warning, unless a project's member asks.
     pub waives_policy: bool,
@@ -59,6 +59,9 @@ impl NeededRelease {
     pub const OIDC_SETTINGS: Self =
         NeededRelease { release: "0.4.0", feature: "such settings for single sign-on" };
     pub const LOCATIONS: Self = NeededRelease { release: "0.4.0", feature: "such locations of remotes" };
+    pub const PROJECT_ADMINS: Self =
+        NeededRelease { release: "0.4.0", feature: "admins or users of projects" };
+    pub const SECOND_FACTORS: Self = NeededRelease { release: "0.4.0", feature: "second factors" };
     pub const REMOTES: Self = NeededRelease { release: "0.3.0", feature: "remotes" };
 }
 

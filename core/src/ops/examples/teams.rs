@@ -23,13 +23,7 @@ pub fn with_team() -> Cluster {
         (Grantee { is_group: false, subject }, Rights::of(Some(BLUE), Some(ClientRole::Operator)));
     let records = vec![
         Record::Project(Project::new(BLUE, label("blue"))),
-        Record::User(User {
-            name: label("alice"),
-            password_hash: None,
-            groups: [].into(),
-            disabled: false,
-            stamp: Uuid::max(),
-        }),
+        Record::User(User::new(label("alice"), Uuid::max())),
         Record::Token(Token {
             user: label("alice"),
             name: label("ci"),
@@ -38,6 +32,7 @@ pub fn with_team() -> Cluster {
             project: Some(BLUE),
             created_ms: 0,
             expires_ms: u64::MAX,
+            creator: None,
         }),
         Record::Grants(Grants { grantee, rights }),
     ];

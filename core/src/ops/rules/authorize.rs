@@ -6,7 +6,7 @@ use crate::{
     access::{Caller, CallerKind, Denial, Need, Principal, Project, ProjectRef},
     certificates::ClientRole::{self, Admin, Operator},
     model::Cluster,
-    ops::{InstanceAdd, InstanceApply, Op, RequiredRole, UserModify, backup, common::lookup},
+    ops::{InstanceAdd, InstanceApply, Op, RequiredRole, backup, common::lookup},
 };
 
 /// The result of a successful authorization.
@@ -56,6 +56,10 @@ impl Op {
                 }
                 Ok(authorized(who.rights.highest(), None))
             }
+            (Err(denial), RequiredRole::Owner | RequiredRole::Admin, Some(cluster)) => {
+                let project = self.authorize_delegated(cluster, who)?.ok_or(denial)?;
+                Ok(authorized(Some(Operator), Some(project.to_ref())))
+            }
             (Err(denial), ..) => Err(denial),
         }
     }
@@ -66,17 +70,10 @@ impl Op {
             &op.user
         } else if let Op::TokenRemove(op) = self {
             &op.user
-        } else if let Op::UserModify(UserModify {
-            name,
-            password_hash: _,
-            add_groups,
-            remove_groups,
-            disabled: None,
-        }) = self
-            && add_groups.is_empty()
-            && remove_groups.is_empty()
+        } else if let Op::UserModify(op) = self
+            && op.is_password_only()
         {
-            name
+            &op.name
         } else {
             return false;
         };

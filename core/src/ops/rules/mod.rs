@@ -1,11 +1,13 @@
 //! The rules that are applied to every operation, whatever it is. They may name operations, and no operation uses them.
 //!
-//! [`authorize`] and `confinement` judge the caller. [`prepare`] checks and plans an operation for the engine, and
+//! [`authorize`], `confinement` and `delegation` judge the caller. [`prepare`] checks and plans an operation for the engine, and
 //! [`plan_rules`] applies the other modules to its plan.
 
 pub(super) mod authorize;
 mod confinement;
+mod delegation;
 pub(super) mod instance_policy;
+mod narrowing;
 mod object;
 pub(super) mod plan_rules;
 pub(super) mod prepare;

@@ -68,6 +68,7 @@ const WITHOUT_HOOKS: &[&str] = &[
     "OP_BACKUP_UPLOAD",
     "OP_BACKUP_DRILL",
     "OP_BACKUP_RESTORE_SITE",
+    "OP_LOGIN_POLICY_SET",
 ];
 
 #[test]

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// A token's use is recorded at most this often, so that a busy token causes few commits.
-const USE_STEP_MS: u64 = 7 * 86_400_000;
+const USE_STEP_MS: u64 = 86_400_000;
 /// A console reports every 20 s. One that is silent for this long has been stopped.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(120);
 const CONSOLES_MAX: usize = 100;
@@ -27,25 +27,37 @@ const CONSOLES_MAX: usize = 100;
 /// Times in milliseconds since 1970, by the hash of a token's secret.
 type Uses = BTreeMap<String, u64>;
 
-/// The last use of each API token, to within a week.
+/// The last use of each API token.
 pub(crate) struct TokenUse {
     stored: Durable<Uses>,
     unsaved: Mutex<Uses>,
+    /// Exact, for the time of this master.
+    seen: Mutex<Uses>,
 }
 
 impl TokenUse {
     pub(super) fn load(records: &Records) -> Result<Self, ValueError> {
-        Ok(TokenUse { stored: Durable::load(records, keys::TOKEN_USE)?, unsaved: Mutex::default() })
+        Ok(TokenUse {
+            stored: Durable::load(records, keys::TOKEN_USE)?,
+            unsaved: Mutex::default(),
+            seen: Mutex::default(),
+        })
     }
 
     pub(crate) fn last_ms(&self, hash: &str) -> Option<u64> {
+        let seen = lock(&self.seen).get(hash).copied();
+        seen.or_else(|| self.recorded_ms(hash))
+    }
+
+    fn recorded_ms(&self, hash: &str) -> Option<u64> {
         let unsaved = lock(&self.unsaved).get(hash).copied();
         unsaved.or_else(|| self.stored.get().get(hash).copied())
     }
 
     /// Notes the use of a token that exists.
     pub(crate) fn note(&self, hash: &str, now_ms: u64) {
-        if self.last_ms(hash).is_none_or(|last_ms| last_ms.abs_diff(now_ms) >= USE_STEP_MS) {
+        lock(&self.seen).insert(hash.to_owned(), now_ms);
+        if self.recorded_ms(hash).is_none_or(|last_ms| last_ms.abs_diff(now_ms) >= USE_STEP_MS) {
             lock(&self.unsaved).insert(hash.to_owned(), now_ms);
         }
     }
@@ -65,6 +77,7 @@ impl TokenUse {
         // A token that is newer than this configuration stays for the next commit.
         let latest = handle.cluster()?;
         let stored = self.stored.get();
+        lock(&self.seen).retain(|hash, _| latest.access.tokens.contains_key(hash));
         lock(&self.unsaved)
             .retain(|hash, at_ms| latest.access.tokens.contains_key(hash) && stored.get(hash) != Some(at_ms));
         Ok(())
@@ -73,6 +86,7 @@ impl TokenUse {
     pub(super) fn clear(&self) {
         self.stored.clear();
         lock(&self.unsaved).clear();
+        lock(&self.seen).clear();
     }
 }
 

@@ -178,10 +178,7 @@ pub(crate) fn suppose(cluster: &Cluster, wire: v1::Caller) -> Result<Principal, 
         (&cluster.access, Caller { groups, address, gateway, login_user, ..Caller::new(kind, &name) });
     let own = match kind {
         CallerKind::Token => {
-            let token = access
-                .tokens
-                .values()
-                .find(|it| name.split_once('/') == Some((it.user.as_str(), it.name.as_str())));
+            let token = access.token_named(&name);
             let (Caller { groups, .. }, rights) =
                 token.and_then(|it| access.bearer(it)).ok_or_else(unknown)?;
             return Ok(Principal::new(Caller { groups, ..caller }, rights));

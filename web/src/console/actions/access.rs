@@ -42,6 +42,7 @@ pub(crate) const ADD_USER: Action = Action {
             name: form.value("name").to_owned(),
             password_hash: form.text(PASSWORD_HASH),
             groups: form.words("groups"),
+            ..Default::default()
         }))
     },
 };
@@ -73,6 +74,7 @@ pub(crate) const EDIT_USER: Action = Action {
             add_groups: form.words("add_groups"),
             remove_groups: form.words("remove_groups"),
             disabled: form.text("status").map(|status| status != "enabled"),
+            ..Default::default()
         }))
     },
 };

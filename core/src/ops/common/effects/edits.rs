@@ -43,6 +43,7 @@ fn access(key: &Key) -> &'static str {
         Key::Token(_) => "a token",
         Key::Grants(_) => "grants",
         Key::Oidc => "the identity provider",
+        Key::LoginPolicy => "the login policy",
     }
 }
 

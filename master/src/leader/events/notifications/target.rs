@@ -262,6 +262,7 @@ impl Target {
         Rights {
             cluster: self.projects.is_empty().then_some(ClientRole::Reader),
             projects: self.projects.iter().map(|uuid| (*uuid, ClientRole::Reader)).collect(),
+            ..Rights::default()
         }
     }
 
