@@ -15,9 +15,9 @@ use crate::{
     model::{
         CleanupId, Client, Cluster, Consistency, CopyState, Defaults, Export, Instance, Mirror, Node,
         NodeMode, Roll, Tracked, Transition, Unconfirmed,
-        backup::{BackupSchedules, ExportChange},
+        backup::{BackupSchedules, Deletion, ExportChange},
     },
-    names::{ClientName, ClusterName, InstanceName, NodeName, OsName},
+    names::{ClientName, ClusterName, InstanceName, NodeName, OsName, ScheduleName},
     networks::Network,
     node_access::NodeAccess,
     offsite::OffsiteChange,
@@ -96,6 +96,11 @@ pub enum Edit {
     },
     BackupSchedulesSet {
         schedules: Arc<BackupSchedules>,
+    },
+    /// Records a deletion in a schedule, without its lock.
+    BackupsDeleted {
+        schedule: ScheduleName,
+        deletion: Deletion,
     },
     Offsite {
         change: OffsiteChange,
@@ -295,6 +300,7 @@ impl Edit {
                 }
             }
             Edit::ExportPut { export } => fill_export(export, outputs),
+            Edit::ImagePut { image } => image.fill(outputs),
             Edit::Offsite { change: OffsiteChange::TakenOver { sequence, .. } } => {
                 *sequence = outputs.iter().map(|output| output.highest_sequence).max().unwrap_or(0);
             }
@@ -326,12 +332,12 @@ impl Edit {
             | Edit::Confirm { .. }
             | Edit::PoolsSet { .. }
             | Edit::BackupSchedulesSet { .. }
+            | Edit::BackupsDeleted { .. }
             | Edit::Offsite { .. }
             | Edit::TransitionSet { .. }
             | Edit::TrackedPut { .. }
             | Edit::ExportChange { .. }
             | Edit::ExportRemove { .. }
-            | Edit::ImagePut { .. }
             | Edit::ImageRemove { .. }
             | Edit::ClientRemove { .. }
             | Edit::AccessPut { .. }
@@ -365,7 +371,7 @@ impl Edit {
             Edit::Confirm { .. } => ConfigPart::Unconfirmed,
             Edit::RollSet { .. } => ConfigPart::Roll,
             Edit::PoolsSet { .. } => ConfigPart::Pools,
-            Edit::BackupSchedulesSet { .. } => ConfigPart::BackupSchedules,
+            Edit::BackupSchedulesSet { .. } | Edit::BackupsDeleted { .. } => ConfigPart::BackupSchedules,
             Edit::Offsite { change } => {
                 change.instance().map_or(ConfigPart::Remotes, ConfigPart::BackupHistory)
             }
@@ -449,6 +455,7 @@ impl Edit {
             Edit::RollSet { roll } => cluster.roll = roll,
             Edit::PoolsSet { pools } => cluster.pools = pools,
             Edit::BackupSchedulesSet { schedules } => cluster.backup_schedules = schedules,
+            Edit::BackupsDeleted { schedule, deletion } => cluster.note_deletion(&schedule, deletion),
             Edit::Offsite { change } => change
                 .apply(&mut cluster.offsite, |uuid| cluster.instances.values().any(|it| it.uuid == uuid)),
             Edit::TransitionSet { transition } => cluster.transition = transition,

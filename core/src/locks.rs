@@ -89,6 +89,8 @@ pub enum LockName<'a> {
     Access,
     /// That a project exists. Shared by whoever puts something into it.
     Project(&'a ProjectName),
+    /// The turn of a project's drills, whose guests no quota counts.
+    Drills(&'a ProjectName),
 }
 
 impl fmt::Display for LockName<'_> {
@@ -119,6 +121,7 @@ impl fmt::Display for LockName<'_> {
             LockName::Subnets => f.write_str("subnets"),
             LockName::Access => f.write_str("access"),
             LockName::Project(name) => write!(f, "project:{name}"),
+            LockName::Drills(name) => write!(f, "drills:{name}"),
             LockName::Roll => f.write_str("roll"),
             LockName::Handover(node) => write!(f, "handover:{node}"),
         }

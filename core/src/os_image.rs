@@ -7,8 +7,10 @@ use uuid::Uuid;
 
 use crate::names::OsName;
 
-/// Most images in a cluster.
+/// Most images of the site.
 pub const IMAGES_MAX: usize = 256;
+/// Most images of one project.
+pub const PROJECT_IMAGES_MAX: usize = 32;
 
 /// The file format of an image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,6 +73,10 @@ pub struct ImageContent {
 }
 
 impl ImageContent {
+    pub fn file_mib(&self) -> u64 {
+        self.file_bytes.div_ceil(1024 * 1024)
+    }
+
     /// Returns the size of the smallest disk that it fits on, in MiB.
     pub fn disk_mib_min(&self) -> u64 {
         self.virtual_bytes.div_ceil(1024 * 1024)
@@ -89,6 +95,9 @@ pub struct OsImage {
     /// The digest of the file as it was sent, if the client gave it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_sha256: Option<Sha256Hex>,
+    /// The only project that may use it; `None` for an image of the site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<Uuid>,
 }
 
 impl OsImage {

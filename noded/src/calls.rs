@@ -11,6 +11,7 @@ use muster_core::{
     calls::{MirrorCall, NodeCall, OsContext, Output},
     devices::PoolName,
     model::backup::manifest,
+    os_image::OsImage,
     spec::{DiskSpec, GuestSpec},
     storage::VolumeRef,
 };
@@ -60,6 +61,23 @@ pub(crate) fn perform(
     task: Task<'_>,
 ) -> Result<Output, String> {
     volume_calls::with_volumes(call, on, pools, || dispatch(call, on, job, pools, task))
+}
+
+fn capture_image(
+    on: &Node,
+    instance: Uuid,
+    disk: &VolumeRef,
+    image: &OsImage,
+    task: Task<'_>,
+) -> Result<Output, String> {
+    if on.hypervisors.is_up(instance) {
+        return Err(
+            "its guest is running although the instance is marked down: shut it down again".to_owned()
+        );
+    }
+    let volume = on.disks.of_volume(disk).map_err(|error| error_chain(&error))?;
+    let content = on.oses.images.capture(&volume, image, task).map_err(|error| error_chain(&error))?;
+    Ok(Output { captured: Some(Box::new(content)), ..Output::default() })
 }
 
 fn dispatch(
@@ -112,6 +130,7 @@ fn dispatch(
             verified.map(warned).map_err(|error| error_chain(&error))
         }
         NodeCall::ImagePublish { upload, image } => done(on.oses.images.publish(*upload, image, cancel)),
+        NodeCall::ImageCapture { instance, disk, image } => capture_image(on, *instance, disk, image, task),
         NodeCall::ImageRemove { image } => done(on.oses.images.remove(*image)),
         NodeCall::DiskAbsent { disk } => done(on.disks.of_volume(disk).and_then(|it| it.check_absent())),
         NodeCall::DiskPresent { disk, expected } => {

@@ -56,6 +56,12 @@ pub struct ProjectAmounts {
     /// Disks and snapshots, without replicas and backups.
     #[prost(uint64, optional, tag = "4")]
     pub disk_mib: ::core::option::Option<u64>,
+    /// The files of the project's own images.
+    #[prost(uint64, optional, tag = "5")]
+    pub image_mib: ::core::option::Option<u64>,
+    /// The backups on nodes that no schedule has made.
+    #[prost(uint64, optional, tag = "6")]
+    pub backup_mib: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AllowedNames {
@@ -64,12 +70,12 @@ pub struct AllowedNames {
     #[prost(string, repeated, tag = "2")]
     pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// Unset fields stay as they are. A new project has no quota, and may use everything except networks.
+/// Unset fields stay as they are. A new project has no quota, and may use everything except networks, remotes and abilities.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProjectSettings {
     #[prost(string, optional, tag = "1")]
     pub description: ::core::option::Option<::prost::alloc::string::String>,
-    /// By instances, vcpus, memory_mib or disk_mib: a number, or "none" to lift the limit.
+    /// By instances, vcpus, memory_mib, disk_mib, image_mib or backup_mib: a number, or "none" to lift the limit.
     #[prost(map = "string, string", tag = "2")]
     pub quota: ::std::collections::HashMap<
         ::prost::alloc::string::String,
@@ -84,6 +90,11 @@ pub struct ProjectSettings {
     pub images: ::core::option::Option<AllowedNames>,
     #[prost(message, optional, tag = "6")]
     pub node_groups: ::core::option::Option<AllowedNames>,
+    #[prost(message, optional, tag = "7")]
+    pub remotes: ::core::option::Option<AllowedNames>,
+    /// drills, or images for adding its own.
+    #[prost(message, optional, tag = "8")]
+    pub abilities: ::core::option::Option<AllowedNames>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProjectAdd {
@@ -140,6 +151,10 @@ pub struct ProjectInfo {
     /// The online nodes of its node groups. Set only if the request names the project.
     #[prost(string, repeated, tag = "11")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "12")]
+    pub remotes: ::core::option::Option<AllowedNames>,
+    #[prost(message, optional, tag = "13")]
+    pub abilities: ::core::option::Option<AllowedNames>,
 }
 /// Gives a subject a role, in place of the one that it has there.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9664,6 +9679,9 @@ pub struct OsImage {
     /// As in OsAdd.
     #[prost(string, optional, tag = "5")]
     pub source_sha256: ::core::option::Option<::prost::alloc::string::String>,
+    /// Set in ListNodeOses, for a project's own image.
+    #[prost(string, optional, tag = "6")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
 pub mod image_service_client {
@@ -11323,7 +11341,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -11535,6 +11553,8 @@ pub mod operation {
         SiteRestore(super::SiteRestore),
         #[prost(message, tag = "123")]
         LoginPolicySet(super::LoginPolicySet),
+        #[prost(message, tag = "124")]
+        OsCapture(super::OsCapture),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -12599,12 +12619,29 @@ pub struct OsAdd {
     /// The digest of the file as it was sent, before it was unpacked or converted.
     #[prost(string, optional, tag = "5")]
     pub source_sha256: ::core::option::Option<::prost::alloc::string::String>,
+    /// The only project that may use it, and whose name and a dot it starts with. For a project's member, that is the default.
+    #[prost(string, optional, tag = "6")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// OP_OS_CAPTURE: makes an image of the first disk of a stopped instance.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OsCapture {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// As in OsAdd.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// OP_OS_REMOVE: removes an uploaded image. Instances that were installed from it are not affected.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OsRemove {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// The project that must own it.
+    #[prost(string, optional, tag = "2")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// OP_NODE_RECOVER.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12759,6 +12796,12 @@ pub struct ScheduleSettings {
     pub drill_pool: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint64, optional, tag = "16")]
     pub drill_timeout_ms: ::core::option::Option<u64>,
+    /// The projects whose members may choose it, by giving an instance the tag schedule:NAME.
+    #[prost(message, optional, tag = "17")]
+    pub projects: ::core::option::Option<TextList>,
+    /// Keeps projects' members from deleting its generations, and from taking an instance out of it.
+    #[prost(bool, optional, tag = "18")]
+    pub locked: ::core::option::Option<bool>,
 }
 /// OP_BACKUP_SCHEDULE_ADD
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13541,7 +13584,7 @@ pub struct ExecuteRequest {
 pub struct NodeCall {
     #[prost(
         oneof = "node_call::Call",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 29"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 29, 40"
     )]
     pub call: ::core::option::Option<node_call::Call>,
 }
@@ -13603,6 +13646,8 @@ pub mod node_call {
         Backup(super::BackupCall),
         #[prost(message, tag = "29")]
         Ganeti(super::GanetiCall),
+        #[prost(message, tag = "40")]
+        ImageCapture(super::ImageCapture),
     }
 }
 /// Makes a disk of the size that reads as zeros; one that exists with this uuid and size is the same.
@@ -13675,7 +13720,7 @@ pub struct Hotplug {
     pub instance_uuid: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    #[prost(oneof = "hotplug::Change", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "hotplug::Change", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub change: ::core::option::Option<hotplug::Change>,
 }
 /// Nested message and enum types in `Hotplug`.
@@ -13707,7 +13752,20 @@ pub mod hotplug {
         /// The memory that its balloon leaves it.
         #[prost(uint64, tag = "11")]
         BalloonMib(u64),
+        /// Since protocol 5.
+        #[prost(message, tag = "12")]
+        Cdrom(super::GuestMedium),
     }
+}
+/// The content of a CD-ROM drive. The last two fields are empty for an empty drive.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestMedium {
+    #[prost(bool, tag = "1")]
+    pub is_second_drive: bool,
+    #[prost(string, tag = "2")]
+    pub image: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub image_uuid: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DiskLimits {
@@ -13828,6 +13886,9 @@ pub struct GuestLayout {
     /// The memory modules that were added, by slot. Since protocol 4.
     #[prost(uint64, repeated, tag = "3")]
     pub dimms_mib: ::prost::alloc::vec::Vec<u64>,
+    /// The CD-ROM drives whose media were changed. Since protocol 5.
+    #[prost(message, repeated, tag = "4")]
+    pub media: ::prost::alloc::vec::Vec<GuestMedium>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GuestPlacement {
@@ -14070,6 +14131,16 @@ pub struct ImagePublish {
     #[prost(string, tag = "1")]
     pub upload_uuid: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
+    pub image: ::core::option::Option<OsImage>,
+}
+/// Makes a qcow2 image of a disk whose guest is down. The file may have the image's file_bytes. Since protocol 5.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImageCapture {
+    #[prost(string, tag = "1")]
+    pub instance_uuid: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub disk: ::core::option::Option<Volume>,
+    #[prost(message, optional, tag = "3")]
     pub image: ::core::option::Option<OsImage>,
 }
 /// Removes the file of an image; one that is gone is fine.
@@ -14547,6 +14618,9 @@ pub struct Output {
     /// TakeOver: the highest sequence number among the cluster's backups.
     #[prost(uint64, tag = "23")]
     pub highest_sequence: u64,
+    /// ImageCapture: the file that was made.
+    #[prost(message, optional, tag = "24")]
+    pub captured: ::core::option::Option<ImageContent>,
 }
 /// What a guest was started with.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -26246,6 +26320,9 @@ pub struct ScheduleInfo {
     pub next_ms: u64,
     #[prost(message, repeated, tag = "4")]
     pub backups: ::prost::alloc::vec::Vec<ScheduledBackup>,
+    /// The tag by which an instance of settings.projects chooses it.
+    #[prost(string, optional, tag = "5")]
+    pub choice_tag: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The state of one instance in a schedule.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -26353,7 +26430,8 @@ pub mod schedule_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Lists the backup schedules, with the state of each selected instance.
+        /// Lists the backup schedules, with the state of each selected instance. A confined caller gets those that
+        /// select its instances or that it may choose.
         pub async fn list_schedules(
             &mut self,
             request: impl tonic::IntoRequest<super::ListSchedulesRequest>,
@@ -26392,7 +26470,8 @@ pub mod schedule_service_server {
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ScheduleServiceServer.
     pub trait ScheduleService: std::marker::Send + std::marker::Sync + 'static {
-        /// Lists the backup schedules, with the state of each selected instance.
+        /// Lists the backup schedules, with the state of each selected instance. A confined caller gets those that
+        /// select its instances or that it may choose.
         fn list_schedules(
             &self,
             request: tonic::Request<super::ListSchedulesRequest>,

@@ -2,13 +2,13 @@
 
 use clap::{ArgGroup, Args, Subcommand, builder::NonEmptyStringValueParser};
 use muster_client::sums::{Algorithm, Digest};
-use muster_core::names::OsName;
+use muster_core::names::{InstanceName, OsName, ProjectName};
 
 use super::{
     common::OperationFlags,
     list::OsQuery,
     params::{HvFlag, OsFlag, PrivateOsFlag},
-    values,
+    project, values,
 };
 
 /// Verbs of `gnt-os`.
@@ -30,6 +30,22 @@ pub(crate) enum OsVerb {
         source: String,
         #[command(flatten)]
         checks: ImageChecks,
+        #[command(flatten)]
+        owner: ImageOwner,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
+    /// Make an image of the first disk of a stopped instance
+    #[command(after_help = "Example: gnt-os capture web1 shop.web")]
+    Capture {
+        /// The instance
+        #[arg(value_parser = values::instance)]
+        instance: InstanceName,
+        /// The image's name
+        #[arg(value_parser = values::os)]
+        name: OsName,
+        #[command(flatten)]
+        owner: ImageOwner,
         #[command(flatten)]
         operation: OperationFlags,
     },
@@ -62,6 +78,14 @@ pub(crate) enum OsVerb {
         #[command(flatten)]
         operation: OperationFlags,
     },
+}
+
+/// The owner of a new image.
+#[derive(Debug, Args)]
+pub(crate) struct ImageOwner {
+    /// Give it to this project alone; its name must then be PROJECT.NAME [default for a member: the project in the name]
+    #[arg(long, value_parser = project::name)]
+    pub(crate) project: Option<ProjectName>,
 }
 
 /// The conditions on the file of `gnt-os add`.

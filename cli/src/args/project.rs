@@ -32,7 +32,7 @@ pub(crate) enum ProjectVerb {
 /// Verbs of `gnt-project` that submit operations.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ProjectOperation {
-    /// Create a project; by default it has no quota, and may use everything except networks
+    /// Create a project; by default it has no quota, and may use all pools, images and node groups
     #[command(after_help = "Example:\n  gnt-project add shop --quota instances=20,memory=64G --networks lan")]
     Add {
         /// The project's name
@@ -45,7 +45,7 @@ pub(crate) enum ProjectOperation {
     },
     /// Change a project's quota or what it may use; its instances stay as they are
     #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
-        ["description", "quota", "networks", "pools", "images", "node_groups"]
+        ["description", "quota", "networks", "pools", "images", "node_groups", "remotes", "abilities"]
     ))]
     Modify {
         /// The project
@@ -75,7 +75,7 @@ pub(crate) struct ProjectFlags {
     /// A short description
     #[arg(long, value_name = "TEXT")]
     pub(crate) description: Option<String>,
-    /// Limits, for example instances=20,vcpus=40,memory=64G,disk=1T; the value none lifts a limit
+    /// Limits, for example instances=20,vcpus=40,memory=64G,disk=1T,images=50G,backups=2T; the value none lifts a limit
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = limit)]
     pub(crate) quota: Vec<(&'static str, Option<u64>)>,
     /// Networks that it may use: names separated by commas, all or none
@@ -90,6 +90,12 @@ pub(crate) struct ProjectFlags {
     /// Node groups that it may use: names, all or none
     #[arg(long, value_name = "NAMES", value_parser = allowed)]
     pub(crate) node_groups: Option<AllowedNames>,
+    /// Remotes that its members may upload to and restore from: names, all or none [default: none]
+    #[arg(long, value_name = "NAMES", value_parser = allowed)]
+    pub(crate) remotes: Option<AllowedNames>,
+    /// Let its members run drills and add their own images: drills, images, all or none [default: none]
+    #[arg(long = "allow", value_name = "NAMES", value_parser = allowed)]
+    pub(crate) abilities: Option<AllowedNames>,
 }
 
 /// The `--project` flag of listings.
@@ -106,13 +112,16 @@ pub(super) fn name(text: &str) -> Result<ProjectName, String> {
 
 /// Parses `NAME=VALUE` into the API's key and the limit.
 fn limit(text: &str) -> Result<(&'static str, Option<u64>), String> {
-    const EXPECTED: &str = "it must be instances=COUNT, vcpus=COUNT, memory=SIZE or disk=SIZE";
+    const EXPECTED: &str =
+        "it must be instances=COUNT, vcpus=COUNT, memory=SIZE, disk=SIZE, images=SIZE or backups=SIZE";
     let (name, value) = text.split_once('=').ok_or(EXPECTED)?;
     let key = match name.trim().to_ascii_lowercase().as_str() {
         "instances" => "instances",
         "vcpus" => "vcpus",
         "memory" => "memory_mib",
         "disk" => "disk_mib",
+        "images" => "image_mib",
+        "backups" => "backup_mib",
         _ => return Err(EXPECTED.to_owned()),
     };
     let limit = match value.trim() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use muster_core::{
     model::backup::{TimeOfDay, TimeZone},
-    names::{InstanceName, NodeName, RemoteName, ScheduleName},
+    names::{InstanceName, NodeName, ProjectName, RemoteName, ScheduleName},
     ops::{Change, ScheduleSettings},
     storage::PoolName,
     tags::Tag,
@@ -14,7 +14,7 @@ use muster_core::{
 use super::{
     amounts,
     common::{ListFlags, OperationFlags},
-    remote, values,
+    project, remote, values,
 };
 
 #[derive(Debug, Subcommand)]
@@ -33,10 +33,26 @@ pub(crate) enum ScheduleVerb {
         #[command(flatten)]
         operation: OperationFlags,
     },
+    /// Put an instance into a schedule that is offered to its project
+    Join(Choice),
+    /// Take an instance out of a schedule that it has joined
+    Leave(Choice),
     /// List schedules
     List(ListFlags),
     /// List the scheduled instances, each with the state of its backup
     Status(ListFlags),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Choice {
+    /// The schedule
+    #[arg(value_name = "SCHEDULE", value_parser = name)]
+    pub(crate) name: ScheduleName,
+    /// The instance
+    #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+    pub(crate) instance: InstanceName,
+    #[command(flatten)]
+    pub(crate) operation: OperationFlags,
 }
 
 #[derive(Debug, Args)]
@@ -92,6 +108,12 @@ pub(crate) struct ScheduleFlags {
     /// The time that a drill's guest agent has to answer [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = amounts::duration)]
     drill_timeout: Option<Duration>,
+    /// Let the members of these projects choose it for their instances
+    #[arg(long, value_delimiter = ',', value_parser = unless_empty(project::name))]
+    projects: Vec<Option<ProjectName>>,
+    /// Keep projects' members from deleting its backups, and from taking an instance out of it [default: no]
+    #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
+    locked: Option<bool>,
     #[command(flatten)]
     pub(crate) operation: OperationFlags,
 }
@@ -118,6 +140,8 @@ impl ScheduleFlags {
             drill_node: self.drill_node.clone(),
             drill_pool: self.drill_pool.clone(),
             drill_timeout_ms: self.drill_timeout.map(amounts::millis),
+            projects: given(&self.projects),
+            locked: self.locked,
         }
     }
 }

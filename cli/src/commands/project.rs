@@ -102,7 +102,7 @@ fn batch(verb: ProjectOperation) -> Result<OperationBatch, Failure> {
 }
 
 fn to_wire(flags: ProjectFlags) -> Result<ProjectSettings, Failure> {
-    let ProjectFlags { description, quota, networks, pools, images, node_groups } = flags;
+    let ProjectFlags { description, quota, networks, pools, images, node_groups, remotes, abilities } = flags;
     let mut limits = BTreeMap::new();
     for (key, limit) in quota {
         let value = limit.map_or_else(|| "none".to_owned(), |limit| limit.to_string());
@@ -117,5 +117,7 @@ fn to_wire(flags: ProjectFlags) -> Result<ProjectSettings, Failure> {
         pools,
         images,
         node_groups,
+        remotes,
+        abilities,
     })
 }

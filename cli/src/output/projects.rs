@@ -22,10 +22,20 @@ pub(crate) const FIELDS: &[Field<ProjectInfo>] = &[
     field("max_memory", "MaxMemory", |it: &ProjectInfo| Value::optional(quota(it).memory_mib, Value::Size)),
     field("disk", "Disk", |it: &ProjectInfo| Value::Size(used(it).disk_mib())),
     field("max_disk", "MaxDisk", |it: &ProjectInfo| Value::optional(quota(it).disk_mib, Value::Size)),
+    field("image_space", "ImageSpace", |it: &ProjectInfo| Value::Size(used(it).image_mib())),
+    field("max_image_space", "MaxImageSpace", |it: &ProjectInfo| {
+        Value::optional(quota(it).image_mib, Value::Size)
+    }),
+    field("backup_space", "BackupSpace", |it: &ProjectInfo| Value::Size(used(it).backup_mib())),
+    field("max_backup_space", "MaxBackupSpace", |it: &ProjectInfo| {
+        Value::optional(quota(it).backup_mib, Value::Size)
+    }),
     field("networks", "Networks", |it: &ProjectInfo| allowed(it.networks.as_ref())),
     field("pools", "Pools", |it: &ProjectInfo| allowed(it.pools.as_ref())),
     field("images", "Images", |it: &ProjectInfo| allowed(it.images.as_ref())),
     field("node_groups", "NodeGroups", |it: &ProjectInfo| allowed(it.node_groups.as_ref())),
+    field("remotes", "Remotes", |it: &ProjectInfo| allowed(it.remotes.as_ref())),
+    field("allow", "Allow", |it: &ProjectInfo| allowed(it.abilities.as_ref())),
     field("role", "Role", |it: &ProjectInfo| Value::text(&it.caller_role)),
     field("nodes", "Nodes", |it: &ProjectInfo| Value::List(it.nodes.clone())),
 ];

@@ -37,6 +37,10 @@ pub(crate) const FIELDS: &[Field<ScheduleInfo>] = &[
     field("drill_timeout", "Drill_timeout", |it: &ScheduleInfo| {
         Value::optional(settings(it).drill_timeout_ms, Value::Span)
     }),
+    field("projects", "Projects", |it: &ScheduleInfo| {
+        Value::List(settings(it).projects.unwrap_or_default().items)
+    }),
+    field("locked", "Locked", |it: &ScheduleInfo| Value::Bool(settings(it).locked())),
     field("keep_last", "Last", |it: &ScheduleInfo| Value::number(settings(it).keep_last())),
 ];
 

@@ -16,7 +16,7 @@ pub use self::{
     claims::OidcIdentity,
     credentials::{LoginPolicy, OidcProvider, Secret, Token, User},
     directory::{Access, Grantee, Grants, Key, Record},
-    project::{Allowed, DEFAULT_PROJECT, Project, ProjectRef},
+    project::{Ability, Allowed, DEFAULT_PROJECT, Project, ProjectRef},
     quota::{Quota, Resource, Usage},
     rights::{Denial, Need, Principal, Rights, decide},
 };

@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::Quota;
 use crate::{
     names::{OsName, ProjectName},
+    refusal::Refusal,
     storage::PoolName,
 };
 
@@ -23,6 +24,14 @@ pub enum Allowed<T: Ord> {
 }
 
 impl<T: Ord> Allowed<T> {
+    pub fn none() -> Self {
+        Allowed::Only(BTreeSet::new())
+    }
+
+    pub fn is_none(&self) -> bool {
+        matches!(self, Allowed::Only(items) if items.is_empty())
+    }
+
     pub fn contains(&self, item: &T) -> bool {
         match self {
             Allowed::All => true,
@@ -57,6 +66,35 @@ pub struct Project {
     /// Images and OS definitions. A name without a variant stands for all variants.
     pub images: Allowed<OsName>,
     pub node_groups: Allowed<Uuid>,
+    /// The remotes to which its members may upload, and from which they may restore.
+    #[serde(default = "Allowed::none", skip_serializing_if = "Allowed::is_none")]
+    pub remotes: Allowed<Uuid>,
+    #[serde(default = "Allowed::none", skip_serializing_if = "Allowed::is_none")]
+    pub abilities: Allowed<Ability>,
+}
+
+/// A use of the site's storage that a project's members have only if an admin allows it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ability {
+    Drills,
+    /// Adding images of its own.
+    Images,
+}
+
+impl Ability {
+    pub const EXPECTED: &str = "expected drills or images";
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Drills => "drills",
+            Self::Images => "images",
+        }
+    }
+
+    pub fn parse(text: &str) -> Option<Self> {
+        [Self::Drills, Self::Images].into_iter().find(|it| it.as_str() == text)
+    }
 }
 
 /// The project of a job, which may outlive it.
@@ -74,15 +112,30 @@ impl Project {
             name,
             description: String::new(),
             quota: Quota::new(),
-            networks: Allowed::Only(BTreeSet::new()),
+            networks: Allowed::none(),
+            remotes: Allowed::none(),
+            abilities: Allowed::none(),
             pools: Allowed::All,
             images: Allowed::All,
             node_groups: Allowed::All,
         }
     }
 
+    /// Whether its list has an OS. See [`Cluster::may_use_os`](crate::model::Cluster::may_use_os).
     pub fn allows_os(&self, os: &OsName) -> bool {
         os.is_none() || self.images.contains(os) || self.images.contains(&os.base())
+    }
+
+    /// Refuses a member what the project has not been allowed.
+    pub fn require(&self, ability: Ability) -> Result<(), Refusal> {
+        if self.abilities.contains(&ability) {
+            return Ok(());
+        }
+        let (name, ability) = (&self.name, ability.as_str());
+        let why = format!(
+            "project {name} may not have {ability} of its own: an admin allows that with gnt-project modify --allow"
+        );
+        Err(Refusal::policy_violation(why).about("project", name))
     }
 
     /// Whether a name has the form of those of its own users and images, `PROJECT.NAME`. No other team can take such a name,

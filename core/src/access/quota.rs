@@ -14,10 +14,15 @@ pub enum Resource {
     MemoryMib,
     /// Disks and snapshots, without replicas.
     DiskMib,
+    /// The files of its own images.
+    ImageMib,
+    /// The backups on nodes that no schedule has made.
+    BackupMib,
 }
 
 impl Resource {
-    pub const ALL: [Self; 4] = [Self::Instances, Self::Vcpus, Self::MemoryMib, Self::DiskMib];
+    pub const ALL: [Self; 6] =
+        [Self::Instances, Self::Vcpus, Self::MemoryMib, Self::DiskMib, Self::ImageMib, Self::BackupMib];
 
     pub fn as_str(self) -> &'static str {
         match self {
@@ -25,6 +30,8 @@ impl Resource {
             Self::Vcpus => "vcpus",
             Self::MemoryMib => "memory_mib",
             Self::DiskMib => "disk_mib",
+            Self::ImageMib => "image_mib",
+            Self::BackupMib => "backup_mib",
         }
     }
 
@@ -34,6 +41,8 @@ impl Resource {
             Self::Vcpus => text::counted(amount, "vCPU"),
             Self::MemoryMib => format!("{} of memory", text::size(amount)),
             Self::DiskMib => format!("{} of disk space", text::size(amount)),
+            Self::ImageMib => format!("{} of images", text::size(amount)),
+            Self::BackupMib => format!("{} of backups", text::size(amount)),
         }
     }
 }
@@ -43,16 +52,23 @@ pub type Quota = BTreeMap<Resource, u64>;
 
 /// An amount of each resource, in the order of [`Resource::ALL`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Usage(pub(crate) [u64; 4]);
+pub struct Usage(pub(crate) [u64; 6]);
 
 impl Usage {
+    /// Returns an amount of one resource.
+    pub fn only(resource: Resource, amount: u64) -> Self {
+        Usage(Resource::ALL.map(|it| if it == resource { amount } else { 0 }))
+    }
+
     pub fn get(self, resource: Resource) -> u64 {
-        let Usage([instances, vcpus, memory_mib, disk_mib]) = self;
+        let Usage([instances, vcpus, memory_mib, disk_mib, image_mib, backup_mib]) = self;
         match resource {
             Resource::Instances => instances,
             Resource::Vcpus => vcpus,
             Resource::MemoryMib => memory_mib,
             Resource::DiskMib => disk_mib,
+            Resource::ImageMib => image_mib,
+            Resource::BackupMib => backup_mib,
         }
     }
 }

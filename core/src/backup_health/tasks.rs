@@ -168,6 +168,14 @@ impl<'a> Survey<'a> {
         let last_ms = own.iter().rfind(|it| is_usable(it)).map(|it| it.created_ms);
         let mut task = self.task(TaskKey::backup(name, instance.uuid), Some(&instance.name), last_ms);
         let mut due_ms = schedule.due_ms(instance, last_ms, self.now_ms);
+        // A deleted backup is replaced at once, unless a newer one exists.
+        for deletion in schedule
+            .deletions
+            .iter()
+            .filter(|it| it.owner == Some(instance.uuid) && Some(it.newest_ms) > last_ms)
+        {
+            due_ms = due_ms.min(deletion.at_ms).min(self.now_ms);
+        }
         if let Some(newest) = own.last() {
             if !is_usable(newest) {
                 due_ms = due_ms.min(newest.created_ms).min(self.now_ms);

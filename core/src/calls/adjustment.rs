@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    names::InstanceName,
-    params::DiskParams,
+    names::{InstanceName, OsName},
+    params::{CdromType, DiskParams},
     spec::{DIMM_SLOTS, GuestSpec},
     text::{counted, size},
 };
@@ -25,6 +25,37 @@ pub enum Adjustment {
     Memory(u64),
     /// Waits until the balloon leaves the guest so many MiB.
     Balloon(u64),
+    /// Replaces the medium in a CD-ROM drive.
+    Cdrom(Medium),
+}
+
+/// The content of a CD-ROM drive that has changed since the guest's start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Medium {
+    pub is_second_drive: bool,
+    /// An uploaded image, or `None` for an empty drive.
+    pub image: Option<(OsName, Uuid)>,
+}
+
+impl Medium {
+    /// Returns the index of its drive.
+    pub fn drive(&self) -> usize {
+        usize::from(self.is_second_drive)
+    }
+
+    fn check(&self, guest: &GuestSpec) -> Result<(), String> {
+        match guest.hv.cdrom_types()[self.drive()] {
+            Some(CdromType::Ide | CdromType::ScsiCd) => Ok(()),
+            None if self.image.is_none() => Ok(()),
+            None => Err(
+                "the guest was started without this drive; with cdrom_drive=true, it always has the first"
+                    .to_owned(),
+            ),
+            Some(CdromType::Paravirtual) => {
+                Err("a drive with cdrom_disk_type=paravirtual has no tray".to_owned())
+            }
+        }
+    }
 }
 
 impl Adjustment {
@@ -34,6 +65,10 @@ impl Adjustment {
             Adjustment::Vcpus(count) => format!("give {name} {}", counted(*count, "vCPU")),
             Adjustment::Memory(mib) => format!("give {name} {} of memory", size(*mib)),
             Adjustment::Balloon(mib) => format!("balloon {name} to {}", size(*mib)),
+            Adjustment::Cdrom(Medium { image: Some((image, _)), .. }) => {
+                format!("insert {image} into {name}")
+            }
+            Adjustment::Cdrom(Medium { image: None, .. }) => format!("eject the CD-ROM of {name}"),
         }
     }
 
@@ -45,6 +80,7 @@ impl Adjustment {
         let (be, has) = (&guest.be, guest.be.memory_mib());
         let step = guest.hv.hugepages.map_or(0, |pages| pages.mib()).max(MEMORY_STEP_MIB);
         Err(match *self {
+            Adjustment::Cdrom(ref medium) => return medium.check(guest),
             Adjustment::Vcpus(count) if count < be.vcpus.0 => {
                 format!("the guest runs with {} vCPUs, and none can be removed", be.vcpus.0)
             }
@@ -100,6 +136,13 @@ impl Adjustment {
             Adjustment::Memory(mib) => {
                 let added = mib.saturating_sub(std::mem::replace(&mut guest.be.maxmem.0, *mib));
                 guest.layout.iter_mut().filter(|_| added > 0).for_each(|layout| layout.dimms.push(added));
+            }
+            // The parameters stay, because the machine is built from them.
+            Adjustment::Cdrom(medium) => {
+                guest.cdrom_images[medium.drive()] = medium.image.as_ref().map(|(_, uuid)| *uuid);
+                let media = &mut guest.layout.get_or_insert_default().media;
+                media.retain(|it| it.drive() != medium.drive());
+                media.push(medium.clone());
             }
             // It is a part of the device's state, which a migration carries.
             Adjustment::Balloon(_) => {}

@@ -25,7 +25,7 @@ use crate::{
     hypervisor::HypervisorNeeds,
     master_address::MasterAddress,
     names::NodeName,
-    os_image::OsImage,
+    os_image::{ImageContent, OsImage},
     spec::GuestSpec,
     storage::{PoolName, VolumeRef, compact},
 };
@@ -43,7 +43,7 @@ mod offsite;
 mod os;
 mod volume;
 
-pub use adjustment::Adjustment;
+pub use adjustment::{Adjustment, Medium};
 pub use backup::{BackupCall, BackupImage, GenerationRef, VolumeCopy};
 pub use description::{Description, Feature, GuestEffect};
 pub use ganeti::{GanetiCall, GanetiRecord, GanetiVolume};
@@ -229,6 +229,9 @@ pub enum Call {
 /// The output of a call.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Output {
+    /// The file of an image that was made of a disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub captured: Option<Box<ImageContent>>,
     pub path: Option<String>,
     /// The node that was signed for.
     pub node: Option<NodeName>,
@@ -325,6 +328,7 @@ impl Call {
                 let socket = outputs.last().and_then(|output| output.path.clone());
                 *env = env.clone().set("DRILL_AGENT_SOCKET", socket.unwrap_or_default());
             }
+            Call::Master(MasterCall::ImageFetch { image, .. }) => image.fill(outputs),
             Call::Master(_) => {}
         }
     }
@@ -503,4 +507,13 @@ impl MasterCall {
 /// Returns the disk that an image in an export holds: `sda` for `sda.raw`.
 fn disk_of_image(name: &str) -> &str {
     name.split_once('.').map_or(name, |(disk, _)| disk)
+}
+
+impl OsImage {
+    /// Takes the content that an earlier step has captured.
+    pub(crate) fn fill(&mut self, outputs: &[Output]) {
+        if let Some(content) = outputs.iter().find_map(|output| output.captured.as_deref()) {
+            self.content = content.clone();
+        }
+    }
 }

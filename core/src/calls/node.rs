@@ -131,6 +131,12 @@ pub enum NodeCall {
         upload: Uuid,
         image: OsImage,
     },
+    /// Makes a qcow2 image of a disk whose guest is down. The file may have the image's `file_bytes`, and the output has its content.
+    ImageCapture {
+        instance: Uuid,
+        disk: VolumeRef,
+        image: OsImage,
+    },
     /// Removes the file of an image, if it exists.
     ImageRemove {
         image: Uuid,
@@ -222,9 +228,12 @@ impl NodeCall {
                 .about(*disk)
                 .affects(*instance, GuestEffect::Change)
                 .needs(3, LIVE_DISKS),
-            NodeCall::Hotplug { instance, name, change } => Description::new(change.text(name))
-                .affects(*instance, GuestEffect::Change)
-                .needs(3, "changing the disks or NICs of a running guest"),
+            NodeCall::Hotplug { instance, name, change } => {
+                let (protocol, feature) = change.feature();
+                Description::new(change.text(name))
+                    .affects(*instance, GuestEffect::Change)
+                    .needs(protocol, feature)
+            }
             NodeCall::GuestStart { guest, .. } => {
                 let start = Description::new(format!("start {}", guest.name)).about_spec(guest);
                 Description { explains_waits: true, ..start.affects(guest.uuid, GuestEffect::Start) }
@@ -257,6 +266,13 @@ impl NodeCall {
             NodeCall::ImagePublish { image, .. } => Description::new(format!("store image {}", image.name))
                 .about(image.uuid)
                 .needs(3, Feature::IMAGES),
+            NodeCall::ImageCapture { disk, image, .. } => {
+                Description::new(format!("make image {}", image.name))
+                    .about(image.uuid)
+                    .using([disk])
+                    .copying(true)
+                    .needs(5, "images of instances")
+            }
             NodeCall::ImageRemove { image } => {
                 Description::new(format!("remove image {image}")).about(*image).needs(3, Feature::IMAGES)
             }
@@ -343,6 +359,7 @@ impl NodeCall {
             | NodeCall::OsRename { .. }
             | NodeCall::OsVerify { .. }
             | NodeCall::ImagePublish { .. }
+            | NodeCall::ImageCapture { .. }
             | NodeCall::ImageRemove { .. }
             | NodeCall::DiskResize { .. }
             | NodeCall::ExportStage { .. }

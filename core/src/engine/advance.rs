@@ -85,6 +85,7 @@ impl Engine {
         prepared.plan.claim().map_or(Ok(()), |instance| self.claimed_addresses(id).check(instance))?;
         self.check_emptying(id, &prepared.plan)?;
         self.check_quota(id, &prepared.plan)?;
+        self.check_image_use(id, &prepared.plan)?;
         prepared.plan.warnings.extend(self.check_room(id, &prepared)?);
         for note in &prepared.plan.notes {
             self.job_mut(id).log_once(now.wall_ms, Level::Info, note.clone());

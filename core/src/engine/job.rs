@@ -14,7 +14,7 @@ use crate::{
     calls::{Call, Output},
     edit::Edit,
     hooks::{Env, HookPhase, HookPolicy, NodeAnswer, Reports},
-    locks::Locks,
+    locks::{LockName, Locks},
     names::NodeName,
     ops::{Op, Prepared, SubmitContext, examples},
     text::{duration, mark_dry_run},
@@ -67,9 +67,12 @@ impl Submission {
 
     /// The names that the job locks.
     pub fn locks(&self) -> Locks {
-        match &self.context.repair {
-            Some(repair) => repair.locks.clone(),
-            None => self.op.locks(),
+        match (&self.context.repair, self.context.confined_to()) {
+            (Some(repair), _) => repair.locks.clone(),
+            (None, Some(project)) if matches!(self.op, Op::BackupDrill(_)) => {
+                self.op.locks().exclusive(LockName::Drills(&project.name))
+            }
+            (None, _) => self.op.locks(),
         }
     }
 }

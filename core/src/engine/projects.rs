@@ -8,8 +8,9 @@ use uuid::Uuid;
 
 use super::Engine;
 use crate::{
-    access::{Project, Usage},
-    model::Cluster,
+    access::{Project, Resource, Usage},
+    edit::Edit,
+    model::{Cluster, Export},
     ops::{InstanceChange, JobEffects, Plan, Refusal},
 };
 
@@ -20,7 +21,20 @@ fn growth(cluster: &Cluster, plan: &Plan) -> Vec<(Uuid, Usage)> {
         let after = change.after.as_ref()?;
         Some((after.project, Usage::growth(cluster, change.before.as_ref(), after)))
     };
-    effects.edited().filter_map(of_instance).collect()
+    let images = plan
+        .new_images()
+        .filter_map(|it| Some((it.project?, Usage::only(Resource::ImageMib, it.content.file_mib()))));
+    effects.edited().filter_map(of_instance).chain(images).collect()
+}
+
+fn claiming_projects(plan: &Plan) -> impl Iterator<Item = Uuid> {
+    plan.claims().map(|it| it.project).chain(plan.new_images().filter_map(|it| it.project))
+}
+
+fn new_exports(plan: &Plan) -> impl Iterator<Item = &Export> {
+    plan.edits
+        .iter()
+        .filter_map(|edit| if let Edit::ExportPut { export } = edit { Some(&**export) } else { None })
 }
 
 fn total(growth: &[(Uuid, Usage)], project: &Project) -> Usage {
@@ -62,13 +76,61 @@ impl Engine {
         Ok(op.reads_backups().then(|| Cluster { exports: own(), ..cluster.clone() }))
     }
 
+    /// Refuses a new backup that its project has no room for, after the pruning. The size of an increment is not known yet, so
+    /// the last one that fits can exceed the quota.
+    fn check_backup_quota(&self, id: u64, cluster: &Cluster, plan: &Plan) -> Result<(), Refusal> {
+        // The others are found on a node, or belong to a schedule.
+        let is_counted = |it: &&Export| {
+            it.path.is_empty() && it.generation.as_ref().is_none_or(|it| it.schedule.is_none())
+        };
+        let Some(project) = new_exports(plan).find(is_counted).and_then(|it| cluster.project(it.project?))
+        else {
+            return Ok(());
+        };
+        let Some(&limit) = project.quota.get(&Resource::BackupMib) else { return Ok(()) };
+        let is_pruned = |it: &Export| {
+            plan.edits.iter().any(|edit| matches!(edit, Edit::ExportRemove { export } if *export == it.uuid))
+        };
+        let others = self.locks.holders().filter(|(other, _)| *other != id);
+        let running =
+            others.filter_map(|(other, _)| self.jobs[&other].uncommitted_plan()).flat_map(new_exports);
+        let after =
+            cluster.exports.values().filter(|it| !is_pruned(it)).chain(running).chain(new_exports(plan));
+        let used = cluster.backup_usage(after).remove(&project.uuid).unwrap_or(0);
+        if used <= limit {
+            return Ok(());
+        }
+        let [limit, used] = [limit, used].map(|amount| Resource::BackupMib.show(amount));
+        let why = format!(
+            "the quota of project {} is {limit}, and with this one it would have {used}: prune with --keep, or remove some",
+            project.name
+        );
+        Err(Refusal::quota_exceeded(why).about("project", &project.name))
+    }
+
+    /// Refuses the removal of an image that a running job uses, and the reverse. A team's removal locks only the image.
+    pub(super) fn check_image_use(&self, id: u64, plan: &Plan) -> Result<(), Refusal> {
+        for (other, _) in self.locks.holders().filter(|(other, _)| *other != id) {
+            let Some(theirs) = self.jobs[&other].uncommitted_plan() else { continue };
+            if let Some(image) = plan.removed_image().filter(|it| theirs.uses_image(it)) {
+                return Err(Refusal::in_use(format!("job {other} is using image {image}")));
+            }
+            if let Some(image) = theirs.removed_image().filter(|it| plan.uses_image(it)) {
+                return Err(Refusal::conflict(format!("job {other} is removing image {image}")));
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses a plan that needs more of a resource than its project has left.
     pub(super) fn check_quota(&self, id: u64, plan: &Plan) -> Result<(), Refusal> {
         let Some(cluster) = &self.cluster else { return Ok(()) };
         let has_quota = |project: Uuid| cluster.project(project).is_some_and(|it| !it.quota.is_empty());
-        if self.jobs[&id].submission.op.properties().adopts_state
-            || !plan.claims().any(|it| has_quota(it.project))
-        {
+        if self.jobs[&id].submission.op.properties().adopts_state {
+            return Ok(());
+        }
+        self.check_backup_quota(id, cluster, plan)?;
+        if !claiming_projects(plan).any(has_quota) {
             return Ok(());
         }
         let own = growth(cluster, plan);
@@ -79,7 +141,7 @@ impl Engine {
             }
             let others = self.locks.holders().filter(|(other, _)| *other != id);
             let plans = others.filter_map(|(other, _)| self.jobs[&other].uncommitted_plan());
-            let plans = plans.filter(|plan| plan.claims().any(|it| it.project == project.uuid));
+            let plans = plans.filter(|plan| claiming_projects(plan).any(|it| it == project.uuid));
             let claimed = plans.map(|plan| total(&growth(cluster, plan), project));
             check_room(project, needed, claimed.chain([cluster.usage(project.uuid)]).sum())?;
         }

@@ -23,7 +23,7 @@ impl ParamRelease {
                 scsi_controller_type=pvscsi",
     };
     pub const ALL: [Self; 2] =
-        [Self::V0_3_0, ParamRelease { version: "0.4.0", added: "secure_boot_2023 tag_scope" }];
+        [Self::V0_3_0, ParamRelease { version: "0.4.0", added: "cdrom_drive secure_boot_2023 tag_scope" }];
 }
 
 fn added(release: ParamRelease, params: &impl Params) -> Option<String> {

@@ -2,7 +2,7 @@
 //!
 //! Queries and name lookups run on a reduced copy, so that not even a suggestion for a typo can name anything else.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use uuid::Uuid;
 
@@ -49,7 +49,14 @@ impl Cluster {
             BTreeSet::from_iter(instances.values().flat_map(|it| &it.nics).filter_map(|nic| nic.network));
         let is_usable = |uuid| used.contains(uuid) || projects.iter().any(|it| it.networks.contains(uuid));
         let networks = self.networks.iter().filter(|(uuid, _)| is_usable(uuid));
-        let images = self.images.iter().filter(|(name, _)| projects.iter().any(|it| it.allows_os(name)));
+        let images =
+            self.images.iter().filter(|(name, _)| projects.iter().any(|it| self.may_use_os(it, name)));
+        let remotes = self
+            .offsite
+            .remotes
+            .iter()
+            .filter(|(_, remote)| projects.iter().any(|it| it.remotes.contains(&remote.uuid)));
+        let remotes = remotes.map(|(name, remote)| (name.clone(), remote.clone()));
         Cluster {
             uuid: self.uuid,
             name: self.name.clone(),
@@ -75,7 +82,10 @@ impl Cluster {
             roll: None,
             pools: self.pools.clone(),
             backup_schedules: Default::default(),
-            offsite: Offsite { histories: self.offsite.histories.clone(), ..Offsite::default() },
+            offsite: Offsite {
+                histories: self.offsite.histories.clone(),
+                remotes: Arc::new(remotes.collect()),
+            },
             transition: None,
             unconfirmed: self.unconfirmed.clone(),
             access: Access::from(Vec::from_iter(projects.iter().map(|it| Record::Project((*it).clone())))),

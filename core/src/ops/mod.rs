@@ -514,6 +514,7 @@ operations! {
     instance::restore::InstanceRestore,
     backup::site::SiteRestore,
     access::login_policy_set::LoginPolicySet,
+    os::capture::OsCapture,
 }
 
 pub use access::{login_policy_set::FactorRule, project_settings::ProjectSettings};
@@ -541,5 +542,5 @@ pub use node::evacuate::EvacuationScope;
 pub use node::fencing::{lost_host_steps, steps_for_guests};
 pub use os::disk_upload::DiskUpload;
 pub use remote::settings::RemoteSettings;
-pub use rules::authorize::Authorized;
 pub use rules::prepare::cluster_for;
+pub use rules::{authorize::Authorized, delegation::image_owner};

@@ -69,9 +69,12 @@ params! {
     /// Device to boot from. `cdrom` and `network` also bypass the kernel of the OS definition.
     boot_order: BootOrder = "disk", AtStart, for_teams;
     /// ISO image for the first CD-ROM drive.
-    cdrom_image_path: Option<CdromImage> = "", AtStart;
+    cdrom_image_path: Option<CdromImage> = "", Live, for_teams;
     /// ISO image for the second CD-ROM drive, which is not booted from.
-    cdrom2_image_path: Option<CdromImage> = "", AtStart;
+    cdrom2_image_path: Option<CdromImage> = "", Live, for_teams;
+    /// Gives the guest its first CD-ROM drive even without an image, so that one can be inserted while it runs.
+    /// `gnt-cluster init` makes that the cluster's default. Ganeti does not have this parameter.
+    cdrom_drive: bool = "False", AtStart, for_teams;
     /// Device model of the CD-ROM drives; empty for `ide`.
     cdrom_disk_type: Option<CdromType> = "", AtStart;
     /// Display adapter; empty for `std`. With `none`, the guest has no screen.
@@ -192,16 +195,21 @@ impl HvParams {
     /// guest.
     #[must_use]
     pub fn without_new_devices(self) -> Self {
-        HvParams { vga: Some(Vga::None), use_guest_agent: false, ..self }
+        HvParams { vga: Some(Vga::None), use_guest_agent: false, cdrom_drive: false, ..self }
     }
 
-    /// Returns the device model of each CD-ROM drive that has an image.
+    /// Returns the device model of each CD-ROM drive that a guest starts with.
     pub fn cdrom_types(&self) -> [Option<CdromType>; 2] {
         let second = self.cdrom_disk_type.unwrap_or(CdromType::Ide);
         // SeaBIOS takes a virtio device for a hard disk, and ignores its El Torito record. Ganeti does the same.
         let is_unbootable = second == CdromType::Paravirtual && self.boot_order == BootOrder::Cdrom;
         let first = if is_unbootable { CdromType::Ide } else { second };
-        [self.cdrom_image_path.as_ref().map(|_| first), self.cdrom2_image_path.as_ref().map(|_| second)]
+        // An empty drive takes no place that a disk may need. A Ganeti guest has one of its own, and virtio has no tray.
+        let has_room =
+            first == CdromType::ScsiCd || (first == CdromType::Ide && self.disk_type != DiskType::Ide);
+        let has_first = self.cdrom_image_path.is_some()
+            || (self.cdrom_drive && has_room && !self.machine_layout.is_ganeti());
+        [has_first.then_some(first), self.cdrom2_image_path.as_ref().map(|_| second)]
     }
 
     /// Whether the guest's memory stays allocated on the node, whatever a balloon does.

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::calls::Medium;
+
 /// The numbers of a running guest's devices. The node's hypervisor assigns them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
@@ -21,6 +23,9 @@ pub struct Layout {
     /// The sizes of the memory modules that were added, in MiB and by slot. `maxmem` includes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dimms: Vec<u64>,
+    /// The CD-ROM drives whose media have been changed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub media: Vec<Medium>,
 }
 
 /// The numbers of one disk or NIC.

@@ -25,7 +25,7 @@ use crate::{
     names::{InstanceName, NetworkName, OsName},
     networks::{MacPrefix, Subnet, Subnet6},
     node_access::FilePath,
-    params::{Accel, BeParams, DiskParams, HvParams, NicMode, NicParams, OsParams, Overrides},
+    params::{Accel, BeParams, CdromImage, DiskParams, HvParams, NicMode, NicParams, OsParams, Overrides},
     tags::Tags,
 };
 
@@ -211,6 +211,15 @@ impl GuestSpec {
     /// Returns the sizes of the memory modules that were added since the start.
     pub fn dimms(&self) -> &[u64] {
         self.layout.as_ref().map_or(&[], |layout| &layout.dimms)
+    }
+
+    /// Returns the present content of each CD-ROM drive.
+    pub fn cdroms(&self) -> [Option<CdromImage>; 2] {
+        let mut images = [self.hv.cdrom_image_path.clone(), self.hv.cdrom2_image_path.clone()];
+        for medium in self.layout.iter().flat_map(|layout| &layout.media) {
+            images[medium.drive()] = medium.image.clone().map(|(name, _)| CdromImage::Uploaded(name));
+        }
+        images
     }
 
     /// Returns the memory with which it was started.

@@ -1,7 +1,7 @@
 //! Changes that wait for a guest's next start.
 
 use super::{GuestSpec, NicSpec};
-use crate::params::{Applies, Params, Support};
+use crate::params::{Applies, HvParams, Params, Support};
 
 /// A difference between a running guest and its configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +45,9 @@ impl GuestSpec {
     /// Lists what a start with the `configured` specification would change about this running guest.
     pub fn pending(&self, configured: &GuestSpec) -> Vec<PendingChange> {
         let mut changes = of_params(&self.be, &configured.be, |name| format!("be/{name}"));
-        changes.extend(of_params(&self.hv, &configured.hv, |name| format!("hv/{name}")));
+        let [cdrom_image_path, cdrom2_image_path] = self.cdroms();
+        let hv = HvParams { cdrom_image_path, cdrom2_image_path, ..self.hv.clone() };
+        changes.extend(of_params(&hv, &configured.hv, |name| format!("hv/{name}")));
         // Naming the accelerator that `auto` has chosen changes nothing.
         if self.machine.as_ref().is_some_and(|machine| machine.accel == configured.hv.accel) {
             changes.retain(|change| change.field != "hv/accel");

@@ -227,6 +227,7 @@ impl World {
             }
             NodeCall::OsVerify { .. } | NodeCall::Hotplug { .. } => {}
             NodeCall::ImagePublish { image, .. } => drop(self.images.insert(image.uuid)),
+            NodeCall::ImageCapture { image, .. } => drop(self.images.insert(image.uuid)),
             NodeCall::ImageRemove { image } => drop(self.images.remove(image)),
             NodeCall::DiskPresent { disk: VolumeRef { name: disk, .. }, .. } => {
                 self.disks.get(&self.at(node, *disk)).ok_or("no such disk")?;

@@ -55,9 +55,10 @@ impl AccessService for AccessGrpc {
     ) -> Answer<v1::ListProjectsResponse> {
         let (call, cluster) = (ClientRequest::of(&request)?, self.term.handle.cluster()?);
         let rights = &call.who.rights;
+        let backups = cluster.backup_usage(cluster.exports.values());
         let info = |project: &Project| v1::ProjectInfo {
             caller_role: convert::role_name(rights.role_in(project.uuid)),
-            ..convert::project_info(&cluster, project)
+            ..convert::project_info(&cluster, project, backups.get(&project.uuid).copied().unwrap_or(0))
         };
         let named = |name: &String| {
             let name =

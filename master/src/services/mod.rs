@@ -103,7 +103,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(HookSetServiceServer::new(hookset::HookSetsGrpc(term.hook_sets.clone())))
         .add_service(HookRunsServiceServer::new(hook_runs))
         .add_service(CommandServiceServer::new(command::Commands(handle.clone())))
-        .add_service(ImageServiceServer::new(images::Images(handle.clone())))
+        .add_service(ImageServiceServer::new(images::Images(handle.clone(), Default::default())))
         .add_service(OvfServiceServer::new(ovf::Ovf(handle.clone())))
         .add_service(enrol::enrolment_server(&term.enrolment, &master.events))
         .add_service(enrol::token_server(&term.enrolment))

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use muster_core::{offsite::Selection, ops::NeededRelease};
+use muster_core::{certificates::ClientRole::Operator, offsite::Selection, ops::NeededRelease};
 use muster_host::wall_clock_ms;
 use muster_proto::{
     convert::offsite as wire,
@@ -34,11 +34,17 @@ fn task_info(Decided { task, status, detail, .. }: Decided) -> v1::OffsiteTask {
 impl OffsiteService for Offsite {
     async fn get_offsite_status(
         &self,
-        _: Request<v1::GetOffsiteStatusRequest>,
+        request: Request<v1::GetOffsiteStatusRequest>,
     ) -> Result<Response<v1::OffsiteStatus>, Status> {
-        let cluster = self.0.handle.cluster()?;
-        let tasks = backup_tasks::survey(&self.0, &cluster, Scope::Offsite);
-        let remotes = cluster.offsite.remotes.values().map(wire::remote_info).collect();
+        let call = ClientRequest::of(&request)?;
+        let (cluster, visible) = (self.0.handle.cluster()?, call.cluster()?);
+        let mut tasks = backup_tasks::survey(&self.0, &cluster, Scope::Offsite);
+        let mut remotes = Vec::from_iter(visible.offsite.remotes.values().map(wire::remote_info));
+        if call.is_confined() {
+            let own = BTreeSet::from_iter(visible.instances.values().map(|it| it.uuid));
+            tasks.retain(|it| it.task.key.instance.is_some_and(|uuid| own.contains(&uuid)));
+            remotes.iter_mut().flat_map(|it| &mut it.settings).for_each(|it| it.location = None);
+        }
         Ok(Response::new(v1::OffsiteStatus { remotes, tasks: tasks.into_iter().map(task_info).collect() }))
     }
 
@@ -46,15 +52,28 @@ impl OffsiteService for Offsite {
         &self,
         request: Request<v1::ListRemoteBackupsRequest>,
     ) -> Result<Response<v1::RemoteBackups>, Status> {
-        let (cluster, (name, instance, page)) =
-            (self.0.handle.cluster()?, wire::read_listing(request.into_inner())?);
+        let (call, whole) = (ClientRequest::of(&request)?, self.0.handle.cluster()?);
+        let (name, instance, page) = wire::read_listing(request.into_inner())?;
+        // The cluster's readers may not list a remote, so only the projects that a caller operates count.
+        let operated =
+            call.who.rights.projects.iter().filter(|(_, role)| **role >= Operator).map(|(uuid, _)| *uuid);
+        let mut projects = (!call.who.rights.allow(None, Operator)).then(|| BTreeSet::from_iter(operated));
+        let cluster = projects.as_ref().map_or_else(|| whole.clone(), |it| whole.reduced_to(it).into());
         let remote = cluster.offsite.remote(&name).map_err(|why| Status::not_found(why.message))?;
+        if let Some(projects) = &mut projects {
+            projects.retain(|it| whole.project(*it).is_some_and(|it| it.remotes.contains(&remote.uuid)));
+        }
+        // A page of all projects' backups might have none of the caller's.
+        let page = page.filter(|_| projects.is_none());
         let selection = instance.map_or_else(Selection::default, |typed| {
             let name = typed.meant(&cluster.instances).unwrap_or(&typed);
             Selection::named(name.as_str(), cluster.instances.get(name).map(|it| it.uuid))
         });
         let mut listing =
             offsite::list(&self.0, remote, &remote.node, Selection { page, ..selection }).await?;
+        if let Some(projects) = &projects {
+            listing = listing.of_projects(&whole, projects);
+        }
         let present = BTreeSet::from_iter(cluster.instances.values().map(|it| it.uuid).chain([cluster.uuid]));
         for backup in &mut listing.backups {
             backup.is_removed =

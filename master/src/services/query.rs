@@ -10,6 +10,7 @@ use muster_core::{
     locks::LockMode,
     model::{Cluster, Instance, InstancesByNode, MainPools, Node},
     names::{InstanceName, NodeName},
+    os_image::OsImage,
     placement::limits_of,
     refusal::Refusal,
 };
@@ -271,7 +272,11 @@ impl QueryService for Queries {
         if call.is_confined() {
             reduced::oses(&call, &cluster, &mut nodes);
         }
-        let images = cluster.images.values().cloned().map(Into::into).collect();
+        let info = |image: &OsImage| v1::OsImage {
+            project: image.project.map(|it| cluster.project_name(it).to_owned()),
+            ..image.clone().into()
+        };
+        let images = cluster.images.values().map(info).collect();
         Ok(Response::new(v1::ListNodeOsesResponse { nodes, images }))
     }
 

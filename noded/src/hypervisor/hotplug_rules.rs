@@ -168,7 +168,9 @@ impl<'a> Action<'a> {
     pub(super) fn involves_guest(self) -> bool {
         match self {
             Action::Record | Action::GrowDisk { .. } | Action::RewireNic { .. } => false,
-            Action::Adjust(adjustment) => !matches!(adjustment, Adjustment::DiskLimits { .. }),
+            Action::Adjust(adjustment) => {
+                !matches!(adjustment, Adjustment::DiskLimits { .. } | Adjustment::Cdrom(_))
+            }
             Action::PlugDisk(_)
             | Action::UnplugDisk(_)
             | Action::PlugNic { .. }

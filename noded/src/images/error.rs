@@ -65,6 +65,8 @@ impl From<TarError> for Refusal {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum ImageFileError {
+    #[error("the image needs more than the {0} MiB that the quota of its project leaves")]
+    OverQuota(u64),
     #[error(transparent)]
     Refused(#[from] Refusal),
     #[error("{name:?} in the tar archive")]

@@ -7,11 +7,12 @@
 //! | `sandbox`, `qemu_img` | running unprivileged programs on a file |
 //! | `unpack` | turning a compressed file, an archive or another disk format into raw or qcow2 |
 //! | `install`, `base` | writing an image to a disk, or cloning it |
-//! | `store`, `receive`, `partial` | the node's directory of uploaded images |
+//! | `store`, `receive`, `capture`, `partial` | the node's directory of uploaded images |
 //! | `service` | the gRPC service that transfers them |
 
 mod base;
 mod bytes;
+mod capture;
 mod error;
 mod file;
 mod format;

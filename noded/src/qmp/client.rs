@@ -215,6 +215,14 @@ impl Qmp {
         self.run(command).await
     }
 
+    /// Passes QEMU a descriptor that it can open as `/dev/fdset/N`, and returns N.
+    pub(crate) async fn add_fd(&self, fd: BorrowedFd<'_>) -> Result<u64, QmpError> {
+        let silent = |_| QmpError::Silent { what: "add-fd".to_owned(), limit: COMMAND_LIMIT };
+        let _passing = timeout(COMMAND_LIMIT, self.passing.lock()).await.map_err(silent)?;
+        let added = self.send("add-fd", json!({}), Mode::Ordinary, Some(fd)).await?;
+        Ok(added["fdset-id"].as_u64().unwrap_or_default())
+    }
+
     /// Passes QEMU a descriptor, which it keeps under this name until a command uses it or `closefd` closes it.
     ///
     /// # Errors

@@ -197,6 +197,26 @@ pub(crate) fn blockdev_del(node: &str) -> Command {
     Command::action("blockdev-del", json!({ "node-name": node }))
 }
 
+pub(crate) fn blockdev_force_open_tray(id: &str) -> Command {
+    Command::action("blockdev-open-tray", json!({ "id": id, "force": true }))
+}
+
+pub(crate) fn blockdev_close_tray(id: &str) -> Command {
+    Command::action("blockdev-close-tray", json!({ "id": id }))
+}
+
+pub(crate) fn blockdev_remove_medium(id: &str) -> Command {
+    Command::action("blockdev-remove-medium", json!({ "id": id }))
+}
+
+pub(crate) fn blockdev_insert_medium(id: &str, node: &str) -> Command {
+    Command::action("blockdev-insert-medium", json!({ "id": id, "node-name": node }))
+}
+
+pub(crate) fn remove_fd(set: u64) -> Command {
+    Command::action("remove-fd", json!({ "fdset-id": set }))
+}
+
 pub(crate) fn blockdev_reopen(options: &[Value]) -> Command {
     Command::action("blockdev-reopen", json!({ "options": options }))
 }

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, net::IpAddr};
 
 use muster_core::{
-    access::{Allowed, Caller, Grants, OidcProvider, Project, Resource, Secret, Subject, Token, User},
+    access::{Allowed, Caller, Grants, OidcProvider, Project, Resource, Secret, Subject, Token, Usage, User},
     certificates::ClientRole,
     model::Cluster,
     names::is_none,
@@ -94,7 +94,11 @@ impl<T: Field<Wire = String> + Ord> Field for Allowed<T> {
 fn limit((name, value): (&String, &String)) -> Result<(Resource, Option<u64>), WireError> {
     let resource = Resource::ALL.into_iter().find(|it| it.as_str() == name);
     let resource = resource.ok_or_else(|| {
-        WireError::wrong("quota", name, "expected instances, vcpus, memory_mib or disk_mib")
+        WireError::wrong(
+            "quota",
+            name,
+            "expected instances, vcpus, memory_mib, disk_mib, image_mib or backup_mib",
+        )
     })?;
     let limit = (!is_none(value)).then(|| value.parse()).transpose();
     Ok((resource, limit.map_err(|_| WireError::wrong("quota", value, "expected a number or none"))?))
@@ -103,8 +107,16 @@ fn limit((name, value): (&String, &String)) -> Result<(Resource, Option<u64>), W
 impl Field for ProjectSettings {
     type Wire = Option<v1::ProjectSettings>;
     fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {
-        let v1::ProjectSettings { description, quota, networks, pools, images, node_groups } =
-            wire.unwrap_or_default();
+        let v1::ProjectSettings {
+            description,
+            quota,
+            networks,
+            pools,
+            images,
+            node_groups,
+            remotes,
+            abilities,
+        } = wire.unwrap_or_default();
         Ok(ProjectSettings {
             description: description.map(|text| line("description", text)).transpose()?,
             quota: quota.iter().map(limit).collect::<Result<_, _>>()?,
@@ -112,6 +124,8 @@ impl Field for ProjectSettings {
             pools: Field::read("pools", pools)?,
             images: Field::read("images", images)?,
             node_groups: Field::read("node_groups", node_groups)?,
+            remotes: Field::read("remotes", remotes)?,
+            abilities: Field::read("abilities", abilities)?,
         })
     }
     fn write(self) -> Self::Wire {
@@ -125,6 +139,8 @@ impl Field for ProjectSettings {
             pools: self.pools.write(),
             images: self.images.write(),
             node_groups: self.node_groups.write(),
+            remotes: self.remotes.write(),
+            abilities: self.abilities.write(),
         })
     }
 }
@@ -212,8 +228,8 @@ pub fn provider_info(provider: &OidcProvider) -> v1::OidcProvider {
 }
 
 fn amounts(amount: impl Fn(Resource) -> Option<u64>) -> Option<v1::ProjectAmounts> {
-    let [instances, vcpus, memory_mib, disk_mib] = Resource::ALL.map(amount);
-    Some(v1::ProjectAmounts { instances, vcpus, memory_mib, disk_mib })
+    let [instances, vcpus, memory_mib, disk_mib, image_mib, backup_mib] = Resource::ALL.map(amount);
+    Some(v1::ProjectAmounts { instances, vcpus, memory_mib, disk_mib, image_mib, backup_mib })
 }
 
 /// Leaves out the objects that have been removed.
@@ -225,8 +241,12 @@ fn names<T: Ord>(allowed: &Allowed<T>, name: impl Fn(&T) -> Option<String>) -> O
     Some(names.write())
 }
 
-pub fn project_info(cluster: &Cluster, project: &Project) -> v1::ProjectInfo {
-    let used = cluster.usage(project.uuid);
+pub fn project_info(cluster: &Cluster, project: &Project, backup_mib: u64) -> v1::ProjectInfo {
+    let used: Usage =
+        [cluster.usage(project.uuid), Usage::only(Resource::BackupMib, backup_mib)].into_iter().sum();
+    let remote = |uuid: &uuid::Uuid| {
+        Some(cluster.offsite.remotes.values().find(|it| it.uuid == *uuid)?.name.to_string())
+    };
     v1::ProjectInfo {
         name: project.name.to_string(),
         uuid: project.uuid.to_string(),
@@ -236,6 +256,8 @@ pub fn project_info(cluster: &Cluster, project: &Project) -> v1::ProjectInfo {
         networks: names(&project.networks, |uuid| Some(cluster.networks.get(uuid)?.name.to_string())),
         pools: Some(project.pools.clone().write()),
         images: Some(project.images.clone().write()),
+        remotes: names(&project.remotes, remote),
+        abilities: Some(project.abilities.clone().write()),
         node_groups: names(&project.node_groups, |uuid| Some(cluster.groups.get(uuid)?.name.to_string())),
         ..v1::ProjectInfo::default()
     }

@@ -203,12 +203,13 @@ mod list {
 structs! {
     ScheduleSettings = ScheduleSettings {
         node, at, instances as list, tags as list, keep_daily, keep_weekly, parallel, window_ms, time_zone, every_ms,
-        keep_last, remote, drill_every_ms, drill_node, drill_pool, drill_timeout_ms
+        keep_last, remote, drill_every_ms, drill_node, drill_pool, drill_timeout_ms, projects as list, locked
     }
 }
 
 pub fn schedule_settings(cluster: &Cluster, schedule: &BackupSchedule) -> v1::ScheduleSettings {
     let drills = schedule.drills.as_ref();
+    let projects = cluster.projects().filter(|it| schedule.is_offered_to(it.uuid));
     v1::ScheduleSettings {
         node: Some(schedule.node.to_string()),
         at: Some(schedule.at.into()),
@@ -226,6 +227,8 @@ pub fn schedule_settings(cluster: &Cluster, schedule: &BackupSchedule) -> v1::Sc
         drill_node: drills.and_then(|it| it.node.clone()).write(),
         drill_pool: drills.and_then(|it| it.pool.clone()).write(),
         drill_timeout_ms: drills.and_then(|it| it.timeout_ms),
+        projects: write_list(Some(projects.map(|it| it.name.clone()).collect())),
+        locked: Some(schedule.is_locked),
     }
 }
 

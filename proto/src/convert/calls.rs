@@ -75,6 +75,7 @@ variants! {
     OsRename(OsRename) { guest, old_name, context }
     OsVerify(OsVerify) { os, params, context }
     ImagePublish(ImagePublish) { upload = upload_uuid, image }
+    ImageCapture(ImageCapture) { instance = instance_uuid, disk, image }
     ImageRemove(ImageRemove) { image = image_uuid }
     ExportStage(ExportStage) { export = export_uuid }
     ExportPublish(ExportPublish) { export = export_uuid, manifest }
@@ -159,6 +160,7 @@ impl From<Output> for v1::Output {
             migration_offer: output.migration_offer.map(|offer| (*offer).write()),
             multifd: output.multifd,
             paused_ms: output.paused_ms,
+            captured: output.captured.map(|content| (*content).into()),
         }
     }
 }
@@ -187,6 +189,7 @@ impl TryFrom<v1::Output> for Output {
                 .collect(),
             frozen_for: Field::read("frozen_for", wire.frozen_for)?,
             continues_chain: wire.continues_chain,
+            captured: wire.captured.map(|content| content.try_into().map(Box::new)).transpose()?,
             kept_is_damaged: wire.kept_is_damaged,
             empty_disks: Field::read("empty_disks", wire.empty_disks)?,
             dropped_uploads: wire

@@ -1,7 +1,7 @@
 //! Converts the changes of a running guest's devices between protobuf and core types.
 
 use muster_core::{
-    calls::{Adjustment, HotplugChange},
+    calls::{Adjustment, HotplugChange, Medium},
     params::{DiskParams, Params},
 };
 
@@ -17,6 +17,7 @@ impl Field for HotplugChange {
                 disk: fields::uuid("disk_limits.disk_uuid", &disk_uuid)?,
                 params: fields::params("disk_limits.params", DiskParams::from_map(&params))?,
             }),
+            Change::Cdrom(medium) => adjust(Adjustment::Cdrom(Field::read("cdrom", medium)?)),
             Change::Vcpus(count) => adjust(Adjustment::Vcpus(count)),
             Change::MemoryMib(mib) => adjust(Adjustment::Memory(mib)),
             Change::BalloonMib(mib) => adjust(Adjustment::Balloon(mib)),
@@ -47,6 +48,7 @@ impl Field for HotplugChange {
             }),
             HotplugChange::UnplugNic { nic } => Change::UnplugNic(nic.to_string()),
             HotplugChange::Adjust { adjustment } => match adjustment {
+                Adjustment::Cdrom(medium) => Change::Cdrom(medium.write()),
                 Adjustment::Vcpus(count) => Change::Vcpus(count),
                 Adjustment::Memory(mib) => Change::MemoryMib(mib),
                 Adjustment::Balloon(mib) => Change::BalloonMib(mib),
@@ -56,5 +58,27 @@ impl Field for HotplugChange {
                 }),
             },
         })
+    }
+}
+
+impl Field for Medium {
+    type Wire = v1::GuestMedium;
+
+    fn read(
+        field: &'static str,
+        v1::GuestMedium { is_second_drive, image, image_uuid }: Self::Wire,
+    ) -> Result<Self, WireError> {
+        let image = if image.is_empty() {
+            None
+        } else {
+            Some((fields::os(field, &image)?, fields::uuid(field, &image_uuid)?))
+        };
+        Ok(Medium { is_second_drive, image })
+    }
+
+    fn write(self) -> Self::Wire {
+        let (image, image_uuid) =
+            self.image.map(|(name, uuid)| (name.into(), uuid.to_string())).unwrap_or_default();
+        v1::GuestMedium { is_second_drive: self.is_second_drive, image, image_uuid }
     }
 }

@@ -6,7 +6,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use muster_core::{
-    access::Subject,
+    access::{Ability, Subject},
     certificates::ClientRole,
     devices::DeviceRef,
     disk_template::DiskTemplate,
@@ -91,6 +91,7 @@ texts! {
     ProjectName: |field, text| ProjectName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
     UserName: |field, text| UserName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
     TokenName: |field, text| TokenName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
+    Ability: |field, text| Ability::parse(text).ok_or_else(|| WireError::wrong(field, text, Ability::EXPECTED)), |it| it.as_str().to_owned();
     Subject: super::access::subject, |subject| subject.to_string();
     ClientRole: super::access::role, |role| role.as_str().to_owned();
     FactorRule: |field, text| FactorRule::parse(text).ok_or_else(|| WireError::wrong(field, text, FactorRule::EXPECTED)),

@@ -216,8 +216,9 @@ operations! {
     NodeRemove { name }
     NodeRoll { name, chain }
     OidcSet { provider }
-    OsAdd { name, node, upload, content, source_sha256 }
-    OsRemove { name }
+    OsAdd { name, node, upload, content, source_sha256, project }
+    OsCapture { instance, name, project }
+    OsRemove { name, project }
     ProjectAdd { name, settings }
     ProjectModify { name, settings }
     ProjectRemove { name }

@@ -75,13 +75,14 @@ impl Field for ImageContent {
 }
 
 impl From<OsImage> for v1::OsImage {
-    fn from(OsImage { uuid, name, content, created_ms, source_sha256 }: OsImage) -> Self {
+    fn from(OsImage { uuid, name, content, created_ms, source_sha256, project: _ }: OsImage) -> Self {
         v1::OsImage {
             uuid: uuid.write(),
             name: name.write(),
             content: content.write(),
             created_ms,
             source_sha256: source_sha256.write(),
+            project: None,
         }
     }
 }
@@ -90,7 +91,7 @@ impl TryFrom<v1::OsImage> for OsImage {
     type Error = WireError;
 
     fn try_from(
-        v1::OsImage { uuid, name, content, created_ms, source_sha256 }: v1::OsImage,
+        v1::OsImage { uuid, name, content, created_ms, source_sha256, project: _ }: v1::OsImage,
     ) -> Result<Self, WireError> {
         Ok(OsImage {
             uuid: Field::read("image.uuid", uuid)?,
@@ -98,6 +99,7 @@ impl TryFrom<v1::OsImage> for OsImage {
             content: Field::read("image.content", content)?,
             created_ms,
             source_sha256: Field::read("image.source_sha256", source_sha256)?,
+            project: None,
         })
     }
 }

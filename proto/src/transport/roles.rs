@@ -235,9 +235,9 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.SummaryService/FindJobs", TEAM_READER),
     ("/muster.v1.SummaryService/FindInstances", TEAM_READER),
     ("/muster.v1.SummaryService/FindExports", TEAM_READER),
-    ("/muster.v1.ScheduleService/ListSchedules", Roles::READER),
-    ("/muster.v1.OffsiteService/GetOffsiteStatus", Roles::READER),
-    ("/muster.v1.OffsiteService/ListRemoteBackups", Roles::OPERATOR),
+    ("/muster.v1.ScheduleService/ListSchedules", TEAM_READER),
+    ("/muster.v1.OffsiteService/GetOffsiteStatus", TEAM_READER),
+    ("/muster.v1.OffsiteService/ListRemoteBackups", TEAM_OPERATOR),
     ("/muster.v1.OffsiteService/StoreRemoteSecrets", Roles::ADMIN),
     ("/muster.v1.QueryService/GetMetrics", Roles::READER),
     ("/muster.v1.QueryService/WatchCluster", TEAM_READER),
@@ -248,9 +248,9 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.BackupService/ExportKeys", Roles::ADMIN),
     ("/muster.v1.CommandService/RunCommand", Roles::ADMIN),
     ("/muster.v1.CommandService/CopyFile", Roles::ADMIN),
-    ("/muster.v1.ImageService/CheckImageName", Roles::ADMIN),
-    ("/muster.v1.ImageService/UploadImage", Roles::ADMIN),
-    ("/muster.v1.ImageService/DiscardUpload", Roles::ADMIN),
+    ("/muster.v1.ImageService/CheckImageName", TEAM_OPERATOR),
+    ("/muster.v1.ImageService/UploadImage", TEAM_OPERATOR),
+    ("/muster.v1.ImageService/DiscardUpload", TEAM_OPERATOR),
     ("/muster.v1.OvfService/PlanOvfImport", Roles::ADMIN),
     ("/muster.v1.HookSetService/SyncHookSet", Roles::ADMIN),
     ("/muster.v1.HookSetService/DiffHookSets", Roles::READER),
@@ -346,7 +346,7 @@ pub fn is_for_clients(path: &str) -> bool {
     is_of_leader && roles_for(path).is_some_and(|it| it.contains(Role::Admin) && !it.contains(Role::None))
 }
 
-/// Describes a restricted method, for refusals.
+/// Describes a method, for refusals.
 pub fn purpose(path: &str) -> Option<&'static str> {
     Some(match path.strip_prefix("/muster.v1.")? {
         "TokenService/CreateToken" => "creating a token",
@@ -388,6 +388,20 @@ pub fn purpose(path: &str) -> Option<&'static str> {
             "changing notification targets"
         }
         "NotificationService/TestTarget" => "sending a test notification",
+        "QueryService/ListNodes" | "SummaryService/SummarizeNodes" => "listing nodes",
+        "QueryService/Verify" => "verifying the cluster",
+        "QueryService/GetMetrics" => "reading the master's metrics",
+        "QueryService/Explain"
+        | "QueryService/ListNodeHooks"
+        | "HookSetService/DiffHookSets"
+        | "HookRunsService/ListHookRuns" => "looking at hooks",
+        "JobService/GetQueue" => "looking at the job queue",
+        "JobFilterService/ListJobFilters" => "listing job filters",
+        "WatcherService/GetWatcher" => "looking at the watcher",
+        "WatcherService/CompareWithNodes" => "comparing the configuration with the nodes",
+        "PlacementService/PlanBalance" | "PlacementService/GetCapacity" | "PlacementService/ExportState" => {
+            "looking at the cluster's capacity"
+        }
         _ => return None,
     })
 }

@@ -1,7 +1,7 @@
 //! `gnt-os add`: uploads a file, and submits the operation that makes it an image.
 
 use muster_client::{Master, answer, require_release};
-use muster_core::names::OsName;
+use muster_core::names::{OsName, ProjectName};
 use muster_proto::v1;
 
 use super::{
@@ -19,12 +19,15 @@ use crate::{
 pub(super) async fn run(
     connection: &ConnectionFlags,
     name: &OsName,
+    project: Option<ProjectName>,
     source: Source,
     checks: ImageChecks,
     flags: &OperationFlags,
 ) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
     require_release(&master, "0.3.0", checks.max_size.map(|_| "--max-size").as_slice()).await?;
+    // An older master would give the image to all projects.
+    require_release(&master, "0.4.0", project.as_ref().map(|_| "--project").as_slice()).await?;
     answer(master.images().check_image_name(v1::CheckImageNameRequest { name: name.to_string() })).await?;
     let v1::UploadImageResponse { node, upload, content, warnings } =
         upload(&master, name, source, checks).await?;
@@ -38,6 +41,7 @@ pub(super) async fn run(
         upload,
         content,
         source_sha256: None,
+        project: project.map(Into::into),
     });
     let id = match operation::submit(&master, v1::Operation { operation: Some(add) }, flags).await {
         Ok(id) => id,

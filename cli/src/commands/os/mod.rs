@@ -8,7 +8,7 @@ mod meter;
 mod source;
 pub(super) mod upload;
 
-use muster_core::ops::{OsModify, OsRemove};
+use muster_core::ops::{OsCapture, OsModify, OsRemove};
 
 use self::source::Source;
 use super::{
@@ -23,10 +23,10 @@ use crate::{
 pub(super) async fn run(connection: &ConnectionFlags, verb: OsVerb) -> Result<(), Failure> {
     match verb {
         OsVerb::Query(query) => show::oses(connection, query).await,
-        OsVerb::Add { name, source, checks, operation } => {
-            add::run(connection, &name, Source(source), checks, &operation).await
+        OsVerb::Add { name, source, checks, owner, operation } => {
+            add::run(connection, &name, owner.project, Source(source), checks, &operation).await
         }
-        OsVerb::Remove { .. } | OsVerb::Modify { .. } => {
+        OsVerb::Capture { .. } | OsVerb::Remove { .. } | OsVerb::Modify { .. } => {
             operation::carry_out(connection, asked(verb)?.expect("these verbs are operations")).await
         }
     }
@@ -40,9 +40,15 @@ pub(super) fn asked(verb: OsVerb) -> Result<Option<OperationBatch>, Failure> {
             "gnt-os add has no hooks of its own, and its operation needs an upload: try it with --dry-run"
                 .to_owned(),
         )),
+        OsVerb::Capture { instance, name, owner, operation } => {
+            Ok(Some(OperationBatch::one(OsCapture { instance, name, project: owner.project }, operation)))
+        }
         OsVerb::Remove { name, force, operation } => {
             let question = format!("This deletes image {name} from all nodes.");
-            Ok(Some(OperationBatch::one(OsRemove { name }, operation).on_terminal_after(question, force)))
+            Ok(Some(
+                OperationBatch::one(OsRemove { name, project: None }, operation)
+                    .on_terminal_after(question, force),
+            ))
         }
         OsVerb::Modify { name, hv, os_params, private, operation } => {
             let modify = OsModify {

@@ -13,7 +13,7 @@ pub use self::{
     order::{next_sequence, sequences, sort_by_age},
     ownership::ExportChange,
     record::Record,
-    schedule::{BackupSchedule, BackupSchedules, Drills, TimeOfDay},
+    schedule::{BackupSchedule, BackupSchedules, Deletion, Drills, Offer, TimeOfDay},
     state::expected_state,
 };
 pub use crate::{

@@ -1,6 +1,9 @@
 //! Backup schedules, and the times at which they are due.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -10,7 +13,7 @@ use crate::{
     model::{Cluster, Instance, backup::Retention},
     names::{InstanceName, NodeName, RemoteName, ScheduleName},
     storage::PoolName,
-    tags::Tags,
+    tags::{Tag, Tags},
 };
 
 pub type BackupSchedules = BTreeMap<ScheduleName, BackupSchedule>;
@@ -101,6 +104,40 @@ pub struct BackupSchedule {
     pub remote: Option<RemoteName>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drills: Option<Drills>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offer: Option<Offer>,
+    /// Whether teams can neither delete its generations nor take an instance out of it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_locked: bool,
+    /// The latest deletions of its generations by others than admins, from the oldest.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deletions: Vec<Deletion>,
+}
+
+/// The projects whose members may choose a schedule, which they do by giving an instance its tag.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    pub projects: BTreeSet<Uuid>,
+    pub tag: Tag,
+}
+
+/// The deletion of some generations of one instance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deletion {
+    pub owner: Option<Uuid>,
+    pub instance: InstanceName,
+    pub count: usize,
+    /// The time of the newest of them.
+    pub newest_ms: u64,
+    pub caller: String,
+    pub at_ms: u64,
+}
+
+impl Deletion {
+    /// Whether it is still a problem.
+    pub fn is_recent(&self, now_ms: u64) -> bool {
+        now_ms.abs_diff(self.at_ms) < DAY_MS
+    }
 }
 
 impl BackupSchedule {
@@ -121,7 +158,21 @@ impl BackupSchedule {
             keep_last: None,
             remote: None,
             drills: None,
+            offer: None,
+            is_locked: false,
+            deletions: Vec::new(),
         }
+    }
+
+    fn note_deletion(&mut self, deletion: Deletion) {
+        const DELETIONS_MAX: usize = 100;
+        self.deletions.retain(|it| it.is_recent(deletion.at_ms));
+        self.deletions.drain(..self.deletions.len().saturating_sub(DELETIONS_MAX - 1));
+        self.deletions.push(deletion);
+    }
+
+    pub fn is_offered_to(&self, project: Uuid) -> bool {
+        self.offer.as_ref().is_some_and(|offer| offer.projects.contains(&project))
     }
 
     pub fn retention(&self) -> Retention {
@@ -148,12 +199,16 @@ impl BackupSchedule {
         next.min(after_ms + if first > local { first - local } else { first + period - local })
     }
 
-    fn selects(&self, instance: &Instance) -> bool {
+    pub fn selects(&self, instance: &Instance) -> bool {
         self.instances.values().any(|uuid| *uuid == instance.uuid) || self.selects_by_label(instance)
     }
 
     fn selects_by_label(&self, instance: &Instance) -> bool {
-        self.instances.contains_key(&instance.name) || self.tags.iter().any(|tag| instance.tags.contains(tag))
+        let is_chosen =
+            |offer: &Offer| offer.projects.contains(&instance.project) && instance.tags.contains(&offer.tag);
+        self.offer.as_ref().is_some_and(is_chosen)
+            || self.instances.contains_key(&instance.name)
+            || self.tags.iter().any(|tag| instance.tags.contains(tag))
     }
 
     /// Returns the present names of the instances that it lists, and the last known names of the removed ones.
@@ -185,6 +240,12 @@ impl BackupSchedule {
 }
 
 impl Cluster {
+    pub(crate) fn note_deletion(&mut self, schedule: &ScheduleName, deletion: Deletion) {
+        if let Some(schedule) = Arc::make_mut(&mut self.backup_schedules).get_mut(schedule) {
+            schedule.note_deletion(deletion);
+        }
+    }
+
     /// Returns a warning if one node has both the only copy of an instance's disk and all its scheduled backups.
     pub fn colocated_backups(&self, instance: &Instance) -> Option<String> {
         let (node, schedules) = (&instance.primary, self.backup_schedules.iter());

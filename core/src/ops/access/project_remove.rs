@@ -52,6 +52,7 @@ impl Operation for ProjectRemove {
         let users = cluster.access.users.values().filter(|it| it.project == Some(uuid));
         let mut contents = instances
             .chain(users.map(|it| format!("user {}", it.name)))
+            .chain(cluster.images_of(uuid).map(|it| format!("image {}", it.name)))
             .chain(backups.map(|it| format!("{} on {}", it.describe(), it.node)))
             .chain(clients.map(|it| format!("the certificate of client {}", it.name)));
         if let Some(first) = contents.next() {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    access::{Allowed, Project, Record, Resource},
+    access::{Ability, Allowed, Project, Record, Resource, Usage},
     model::Cluster,
-    names::{GroupName, NetworkName, OsName},
-    ops::{Plan, Refusal, common::lookup, examples},
+    names::{GroupName, NetworkName, OsName, RemoteName},
+    ops::{NeededRelease, Plan, Properties, Refusal, common::lookup, examples},
     storage::PoolName,
 };
 
@@ -22,11 +22,17 @@ pub struct ProjectSettings {
     pub pools: Option<Allowed<PoolName>>,
     pub images: Option<Allowed<OsName>>,
     pub node_groups: Option<Allowed<GroupName>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remotes: Option<Allowed<RemoteName>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub abilities: Option<Allowed<Ability>>,
 }
 
 impl ProjectSettings {
     pub(super) fn plan(&self, cluster: &Cluster, mut project: Project) -> Result<Plan, Refusal> {
-        let ProjectSettings { description, quota, networks, pools, images, node_groups } = self.clone();
+        let ProjectSettings { description, quota, networks, pools, images, node_groups, remotes, abilities } =
+            self.clone();
+        project.abilities = abilities.unwrap_or(project.abilities);
         project.description = description.unwrap_or(project.description);
         // OS definitions are on the nodes, so the configuration cannot confirm these names.
         project.images = images.unwrap_or(project.images);
@@ -40,7 +46,13 @@ impl ProjectSettings {
         if let Some(names) = node_groups {
             project.node_groups = names.try_map(|name| lookup::group(cluster, name).map(|it| it.uuid))?;
         }
-        let (mut plan, used) = (Plan::new(), cluster.usage(project.uuid));
+        if let Some(names) = remotes {
+            project.remotes = names.try_map(|name| cluster.offsite.remote(name).map(|it| it.uuid))?;
+        }
+        let backups = cluster.backup_usage(cluster.exports.values()).remove(&project.uuid).unwrap_or(0);
+        let used: Usage =
+            [cluster.usage(project.uuid), Usage::only(Resource::BackupMib, backups)].into_iter().sum();
+        let mut plan = Plan::new();
         for (resource, limit) in quota {
             project.quota.remove(&resource);
             project.quota.extend(limit.map(|limit| (resource, limit)));
@@ -50,7 +62,23 @@ impl ProjectSettings {
                     .push(format!("project {} already uses {used}, which exceeds its quota", project.name));
             }
         }
+        if self.abilities.is_some()
+            && project.abilities.contains(&Ability::Images)
+            && !project.quota.contains_key(&Resource::ImageMib)
+        {
+            plan.warnings.push(format!(
+                "the images of project {} have no limit: set one with --quota images=SIZE",
+                project.name
+            ));
+        }
         Ok(plan.edit(super::common::put(Record::Project(project))))
+    }
+
+    pub(super) fn properties(&self) -> Properties {
+        let has_quota =
+            [Resource::ImageMib, Resource::BackupMib].iter().any(|it| self.quota.contains_key(it));
+        let is_new = has_quota || self.remotes.is_some() || self.abilities.is_some();
+        Properties { needs_release: is_new.then_some(NeededRelease::SELF_SERVICE), ..Properties::default() }
     }
 
     pub(super) fn example() -> Self {

@@ -128,7 +128,7 @@ impl Operation for BackupDrill {
         title: "restore drill of",
         action: "prove a backup of",
         object: ObjectKind::Instance,
-        required_role: RequiredRole::Operator,
+        required_role: RequiredRole::Team(&["instance", "backup", "pool", "timeout_ms"]),
         command: "gnt-backup drill",
         hooks1: None,
         hooks2: None,

@@ -194,6 +194,7 @@ impl Operation for BackupExport {
             "shutdown_timeout_s",
             "incremental",
             "keep",
+            "remote",
         ]),
         command: "gnt-backup export",
         hooks1: Some(HookRow::both("instance-export", "OP_BACKUP_EXPORT", hooks::INSTANCE_NODES)),

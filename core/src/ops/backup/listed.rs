@@ -1,11 +1,14 @@
 //! Completes the source of a restore, an import or a drill from the listing of its remote.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use crate::{
     catalogue::{Catalogue, Purpose, Request},
     model::{Cluster, backup::Record},
-    offsite::{Listing, Remote, RemoteBackup, SharedRecord, Upload},
+    offsite::{Label, Listing, Remote, RemoteBackup, SharedRecord, Upload},
     ops::{ImportSource, Refusal},
 };
 
@@ -17,6 +20,22 @@ pub struct Listed {
     pub warnings: Vec<String>,
     /// The newest backup of its owner there.
     pub newest: Option<Upload>,
+}
+
+impl Listing {
+    /// Keeps the backups of some projects' instances.
+    #[must_use]
+    pub fn of_projects(mut self, cluster: &Cluster, projects: &BTreeSet<Uuid>) -> Self {
+        let present = BTreeMap::from_iter(cluster.instances.values().map(|it| (it.uuid, it.project)));
+        // The name of another cluster's project proves nothing.
+        let is_own = |label: &Label| {
+            present.get(&label.owner).or(label.project.as_ref()).is_some_and(|it| projects.contains(it))
+        };
+        self.backups.retain(|it| is_own(&it.label));
+        self.broken.retain(is_own);
+        self.unrecorded.retain(is_own);
+        self
+    }
 }
 
 impl ImportSource {

@@ -5,9 +5,11 @@ use uuid::Uuid;
 
 use super::{deletion, owners};
 use crate::{
+    certificates::ClientRole,
+    edit::Edit,
     locks::{LockName, Locks},
-    model::{Cluster, Export},
-    names::{InstanceName, NodeName},
+    model::{Cluster, Export, backup::Deletion},
+    names::{InstanceName, NodeName, ScheduleName},
     ops::{
         CheckInput, Inquiry, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::lookup, examples,
@@ -127,6 +129,32 @@ impl BackupRemove {
     }
 }
 
+fn schedule_of(export: &Export) -> Option<&ScheduleName> {
+    export.generation.as_ref()?.schedule.as_ref()
+}
+
+/// Records the generations that someone other than an admin takes from the admins' schedules.
+fn deletions(given: CheckInput<'_>, exports: &[Export]) -> Vec<Edit> {
+    let Some(caller) = given.context.caller.as_ref().filter(|it| it.role != Some(ClientRole::Admin)) else {
+        return Vec::new();
+    };
+    let mut edits = Vec::new();
+    for schedule in given.cluster.backup_schedules.keys() {
+        let own = Vec::from_iter(exports.iter().filter(|it| schedule_of(it) == Some(schedule)));
+        let Some(newest) = own.iter().max_by_key(|it| it.created_ms) else { continue };
+        let deletion = Deletion {
+            owner: newest.owner,
+            instance: newest.instance.clone(),
+            count: own.len(),
+            newest_ms: newest.created_ms,
+            caller: caller.subject().to_string(),
+            at_ms: given.context.now_ms,
+        };
+        edits.push(Edit::BackupsDeleted { schedule: schedule.clone(), deletion });
+    }
+    edits
+}
+
 impl Operation for BackupRemove {
     const ROW: Row = Row {
         op_id: "OP_BACKUP_REMOVE",
@@ -175,7 +203,18 @@ impl Operation for BackupRemove {
                 "node {node} has only generations of {instance}: specify --generation N or --all"
             )));
         }
-        Ok(self.choose(given.cluster, found)?.into_iter().cloned().collect())
+        let chosen = self.choose(given.cluster, found)?;
+        for export in chosen.iter().filter(|_| given.context.is_confined) {
+            if let Some(name) = schedule_of(export)
+                .filter(|name| given.cluster.backup_schedules.get(*name).is_some_and(|it| it.is_locked))
+            {
+                return Err(Refusal::protected(format!(
+                    "{} belongs to the locked schedule {name}, whose backups only its retention and the cluster's operators delete",
+                    export.describe()
+                )));
+            }
+        }
+        Ok(chosen.into_iter().cloned().collect())
     }
 
     fn plan(&self, given: CheckInput<'_>, exports: &Vec<Export>) -> Plan {
@@ -185,7 +224,9 @@ impl Operation for BackupRemove {
         let warnings = left.iter().map(|it| {
             format!("backups of {} stay under the name {}", owners::describe(given.cluster, it), it.instance)
         });
-        deletion::plan(Plan { warnings: warnings.collect(), ..Plan::new() }, exports)
+        let mut plan = deletion::plan(Plan { warnings: warnings.collect(), ..Plan::new() }, exports);
+        plan.edits.extend(deletions(given, exports));
+        plan
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {

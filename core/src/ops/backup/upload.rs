@@ -95,7 +95,7 @@ impl Operation for BackupUpload {
         title: "upload of a backup of",
         action: "upload a backup of",
         object: ObjectKind::Instance,
-        required_role: RequiredRole::Operator,
+        required_role: RequiredRole::Team(&["instance", "remote", "node", "generation", "id"]),
         command: "gnt-backup upload",
         hooks1: None,
         hooks2: None,

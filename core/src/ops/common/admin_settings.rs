@@ -3,7 +3,7 @@
 use crate::{
     model::Instance,
     ops::Refusal,
-    params::{Overrides, ParamSet},
+    params::{HvParams, Overrides, ParamSet},
 };
 
 fn is_for_teams<T: ParamSet>(name: &str) -> bool {
@@ -19,6 +19,21 @@ fn with_reserved<T: ParamSet>(before: &Overrides<T>, after: &Overrides<T>) -> Ov
 pub(crate) fn keep(before: &Instance, after: &mut Instance) {
     let params = &mut after.params;
     params.hv = with_reserved(&before.params.hv, &params.hv);
+    // A member may name an uploaded image, but no file of the node.
+    for drive in HvParams::CDROMS {
+        if params
+            .hv
+            .get(drive)
+            .into_iter()
+            .chain(before.params.hv.get(drive))
+            .any(|image| image.starts_with('/'))
+        {
+            params.hv = params
+                .hv
+                .without(|name| name == drive)
+                .under(&before.params.hv.without(|name| name != drive));
+        }
+    }
     params.be = with_reserved(&before.params.be, &params.be);
     (params.os, params.os_private) = (before.params.os.clone(), before.params.os_private.clone());
     for disk in &mut after.disks {

@@ -62,6 +62,8 @@ impl NeededRelease {
     pub const PROJECT_ADMINS: Self =
         NeededRelease { release: "0.4.0", feature: "admins or users of projects" };
     pub const SECOND_FACTORS: Self = NeededRelease { release: "0.4.0", feature: "second factors" };
+    pub const SELF_SERVICE: Self =
+        NeededRelease { release: "0.4.0", feature: "such rights, images or schedules of projects" };
     pub const REMOTES: Self = NeededRelease { release: "0.3.0", feature: "remotes" };
 }
 

@@ -19,6 +19,7 @@ pub fn image() -> OsImage {
     let sha256 = Sha256Hex::parse(&"5a".repeat(32)).expect("it has 64 digits");
     OsImage {
         source_sha256: None,
+        project: None,
         uuid: Uuid::from_u128(0xdeb13),
         name: OsName::parse("debian13").expect("it is a valid name"),
         content: ImageContent {

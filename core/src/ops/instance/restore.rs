@@ -209,7 +209,7 @@ impl Operation for InstanceRestore {
         title: "restore of",
         action: "restore",
         object: ObjectKind::Instance,
-        required_role: RequiredRole::Operator,
+        required_role: RequiredRole::Team(&["instance", "backup", "overwrite_disks"]),
         command: "gnt-backup restore",
         hooks1: Some(HookRow::both("instance-restore", "OP_INSTANCE_RESTORE", hooks::INSTANCE_NODES)),
         hooks2: Some(HookRow::both("instance-restore", "OP_INSTANCE_RESTORE", hooks::INSTANCE_NODES)),

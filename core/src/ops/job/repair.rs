@@ -164,6 +164,7 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
         | NodeCall::OsCreate { .. }
         | NodeCall::OsVerify { .. }
         | NodeCall::ImagePublish { .. }
+        | NodeCall::ImageCapture { .. }
         | NodeCall::GuestReboot { .. }
         | NodeCall::ExportStage { .. }
         | NodeCall::ExportPublish { .. } => false,

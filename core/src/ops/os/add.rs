@@ -4,21 +4,22 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
+    access::Project,
     calls::{Call, MasterCall, NodeCall},
     edit::Edit,
     locks::{LockName, Locks},
     model::Cluster,
-    names::{NodeName, OsName},
+    names::{NodeName, OsName, ProjectName},
     ops::{
         CheckInput, KnownName, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
         Row,
         common::{lookup, plan_parts},
         examples,
     },
-    os_image::{IMAGES_MAX, ImageContent, ImageFormat, OsImage, Sha256Hex},
+    os_image::{IMAGES_MAX, ImageContent, ImageFormat, OsImage, PROJECT_IMAGES_MAX, Sha256Hex},
 };
 
-/// The operation that adds an image. Its last three fields come from the response to the upload.
+/// The operation that adds an image. `node`, `upload` and `content` come from the response to the upload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OsAdd {
     pub name: OsName,
@@ -29,11 +30,20 @@ pub struct OsAdd {
     /// The digest of the file as it was sent, if the client gave it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_sha256: Option<Sha256Hex>,
+    /// The project that is to own it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<ProjectName>,
 }
 
 impl OsAdd {
     /// Checks that a new image can have this name. The master also calls it before it accepts an upload.
-    pub fn check_name(cluster: &Cluster, name: &OsName) -> Result<(), Refusal> {
+    pub fn check_name(cluster: &Cluster, name: &OsName, owner: Option<&Project>) -> Result<(), Refusal> {
+        if let Some(project) = owner.filter(|it| !it.is_prefix_of(name.as_str())) {
+            return Err(Refusal::invalid(format!(
+                "the images of project {0} have names such as {0}.{name}",
+                project.name
+            )));
+        }
         if name.is_none() || name.variant().is_some() {
             return Err(Refusal::invalid(format!(
                 "{name} cannot name an image: none is reserved, and + starts a variant"
@@ -45,11 +55,27 @@ impl OsAdd {
             ))
             .about("image", name));
         }
-        if cluster.images.len() >= IMAGES_MAX {
-            return Err(Refusal::no_capacity(format!("a cluster can have at most {IMAGES_MAX} images")));
+        let (whose, limit) =
+            if owner.is_some() { ("a project", PROJECT_IMAGES_MAX) } else { ("a cluster", IMAGES_MAX) };
+        if cluster.images.values().filter(|it| it.project == owner.map(|it| it.uuid)).count() >= limit {
+            return Err(Refusal::no_capacity(format!("{whose} can have at most {limit} images")));
         }
         Ok(())
     }
+}
+
+/// Plans an image that a call makes on its first node.
+pub(super) fn plan_new(cluster: &Cluster, first: &NodeName, make: NodeCall, image: &OsImage) -> Plan {
+    let remove = Call::Node(first.clone(), NodeCall::ImageRemove { image: image.uuid });
+    let mut plan = Plan::new().step(Call::Node(first.clone(), make), remove);
+    // The image must outlive its first node, as the configuration does. All other nodes fetch it when they need it.
+    for node in cluster.nodes.values().filter(|node| node.master_candidate && node.name != *first) {
+        if lookup::node_with_disks(cluster, &node.name).is_ok() {
+            let fetch = MasterCall::ImageFetch { image: image.clone(), node: node.name.clone() };
+            plan = plan.optional(Call::Master(fetch), Vec::new());
+        }
+    }
+    plan.edit(Edit::ImagePut { image: image.clone() })
 }
 
 impl Operation for OsAdd {
@@ -76,16 +102,20 @@ impl Operation for OsAdd {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        let needs_release = (self.content.format == ImageFormat::Iso).then_some(NeededRelease::ISO_IMAGES);
+        let of_format = (self.content.format == ImageFormat::Iso).then_some(NeededRelease::ISO_IMAGES);
+        let needs_release = self.project.as_ref().map(|_| NeededRelease::SELF_SERVICE).or(of_format);
         Properties { is_copy: true, changes_images: true, needs_release, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {
-        Locks::within_cluster().exclusive(LockName::Image(&self.name)).shared(LockName::Node(&self.node))
+        let locks =
+            Locks::within_cluster().exclusive(LockName::Image(&self.name)).shared(LockName::Node(&self.node));
+        self.project.iter().map(LockName::Project).fold(locks, Locks::shared)
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<OsImage, Refusal> {
-        OsAdd::check_name(given.cluster, &self.name)?;
+        let owner = self.project.as_ref().map(|name| given.cluster.project_named(name)).transpose()?;
+        OsAdd::check_name(given.cluster, &self.name, owner)?;
         lookup::node_with_disks(given.cluster, &self.node)?;
         Ok(OsImage {
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
@@ -93,23 +123,13 @@ impl Operation for OsAdd {
             content: self.content.clone(),
             source_sha256: self.source_sha256.clone(),
             created_ms: given.context.now_ms,
+            project: owner.map(|it| it.uuid),
         })
     }
 
     fn plan(&self, given: CheckInput<'_>, image: &OsImage) -> Plan {
         let publish = NodeCall::ImagePublish { upload: self.upload, image: image.clone() };
-        let remove = |node: &NodeName| Call::Node(node.clone(), NodeCall::ImageRemove { image: image.uuid });
-        let mut plan = Plan::new().step(Call::Node(self.node.clone(), publish), remove(&self.node));
-        // The image must outlive its first node, as the configuration does. All other nodes fetch it when they need it.
-        for node in
-            given.cluster.nodes.values().filter(|node| node.master_candidate && node.name != self.node)
-        {
-            if lookup::node_with_disks(given.cluster, &node.name).is_ok() {
-                let fetch = MasterCall::ImageFetch { image: image.clone(), node: node.name.clone() };
-                plan = plan.optional(Call::Master(fetch), Vec::new());
-            }
-        }
-        plan.edit(Edit::ImagePut { image: image.clone() })
+        plan_new(given.cluster, &self.node, publish, image)
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
@@ -120,6 +140,7 @@ impl Operation for OsAdd {
             upload: Uuid::from_u128(0x1a9e),
             content,
             source_sha256: None,
+            project: None,
         };
         vec![(examples::cluster(), examples::context(), op)]
     }

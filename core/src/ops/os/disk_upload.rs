@@ -39,6 +39,7 @@ impl DiskUpload {
             content: self.content.clone(),
             created_ms: context.now_ms,
             source_sha256: None,
+            project: None,
         }
     }
 }

@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use crate::{
     calls::{Call, MasterCall},
     edit::Edit,
-    locks::Locks,
+    locks::{LockName, Locks},
     model::Cluster,
-    names::OsName,
+    names::{OsName, ProjectName},
     ops::{
         CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, common::lookup,
         examples,
@@ -19,6 +19,9 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OsRemove {
     pub name: OsName,
+    /// The project that must own it. The removal then waits for no other job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<ProjectName>,
 }
 
 impl Operation for OsRemove {
@@ -45,11 +48,21 @@ impl Operation for OsRemove {
     }
 
     fn locks(&self) -> Locks {
+        if self.project.is_some() {
+            return Locks::within_cluster().exclusive(LockName::Image(&self.name));
+        }
         // A reinstallation uses an image without naming it, so it cannot lock the image.
         Locks::cluster()
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<OsImage, Refusal> {
+        if let Some(name) = &self.project {
+            let own = given.cluster.images_of(given.cluster.project_named(name)?.uuid);
+            let names = Vec::from_iter(own.map(|it| it.name.as_str()));
+            if !names.contains(&self.name.as_str()) {
+                return Err(Refusal::unknown("image", self.name.as_str(), names.into_iter()));
+            }
+        }
         let image = lookup::image(given.cluster, &self.name)?;
         super::iso::refuse_in_use(given.cluster, image)?;
         Ok(image.clone())
@@ -62,7 +75,7 @@ impl Operation for OsRemove {
     }
 
     fn examples() -> Vec<(Cluster, crate::ops::SubmitContext, Self)> {
-        let op = OsRemove { name: examples::image().name };
+        let op = OsRemove { name: examples::image().name, project: None };
         vec![(examples::with_image(examples::cluster()), examples::context(), op)]
     }
 }

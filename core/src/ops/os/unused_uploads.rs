@@ -16,6 +16,8 @@ impl Op {
             && !is_image(object)
         {
             files.extend([add.upload, object]);
+        } else if matches!(self, Op::OsCapture(_)) {
+            files.push(object);
         } else if let Op::InstanceAdd(add) = self
             && !is_dry_run
             && cluster.instances.get(&add.name).is_none_or(|it| it.uuid != object)

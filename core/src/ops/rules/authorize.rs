@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     access::{Caller, CallerKind, Denial, Need, Principal, Project, ProjectRef},
+    catalogue::Purpose,
     certificates::ClientRole::{self, Admin, Operator},
     model::Cluster,
     ops::{InstanceAdd, InstanceApply, Op, RequiredRole, backup, common::lookup},
@@ -110,7 +111,15 @@ impl Op {
         }
         let Some(project) = self.project(visible) else { return Ok(None) };
         who.require(Need::Project(project.uuid, Operator), &self.title())?;
-        self.check_confined_values(visible, project)?;
+        // Only the whole configuration knows the images of other projects.
+        self.check_confined_values(cluster, project)?;
+        // Admission would otherwise settle the choice among the backups of all projects.
+        if let Some(choice) = self.backup_choice().filter(|it| it.source.is_none()) {
+            let name = &self.used_instances()[0];
+            let purpose = if matches!(self, Op::BackupDrill(_)) { Purpose::Read } else { Purpose::Restore };
+            choice.check(visible, name, purpose).map_err(Denial::Unknown)?;
+        }
+        self.confine_backups(cluster, project);
         Ok(Some(project.to_ref()))
     }
 
@@ -143,10 +152,9 @@ impl InstanceAdd {
             if let Some(path) = source.path() {
                 who.require(Need::Cluster(Operator), &format!("an import from the path {path}"))?;
             }
-            if source.remote.is_some() {
-                who.require(Need::Cluster(Operator), "an import from a remote")?;
+            if source.remote.is_none() {
+                source.check(visible, self.requested_project(visible)).map_err(Denial::Unknown)?;
             }
-            source.check(visible, self.requested_project(visible)).map_err(Denial::Unknown)?;
         }
         let of_source = self.project_of_source(visible);
         let project = match (&self.project, of_source) {
@@ -154,7 +162,10 @@ impl InstanceAdd {
             (None, Some(project)) => project,
             (None, None) => only_project(visible, who)?,
         };
-        if (self.source.is_some() || self.clone_of.is_some()) && of_source != Some(project) {
+        // A remote has yet to be read, and then shows only the project's own backups.
+        let is_local_copy =
+            self.source.as_ref().is_some_and(|it| it.remote.is_none()) || self.clone_of.is_some();
+        if is_local_copy && of_source != Some(project) {
             who.require(Need::Cluster(Operator), "a copy from one project to another")?;
         }
         self.project = Some(project.name.clone());

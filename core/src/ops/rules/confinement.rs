@@ -3,18 +3,37 @@
 use serde_json::Value;
 
 use crate::{
-    access::{Denial, Project},
+    access::{Ability, Denial, Project},
     change::Change,
     devices::{DeviceSettings, DiskSettings, MacRequest, NicSettings},
     model::Cluster,
-    names::OsName,
+    names::{OsName, RemoteName},
     ops::{CheckInput, Op, PlacementOptions, Refusal, RequiredRole, common::volumes},
-    params::{ParamChange, ParamSet},
+    params::{HvParams, ParamChange, ParamSet, RESET},
     storage::PoolName,
 };
 
 fn forbidden(what: &str) -> Denial {
     Denial::Forbidden(format!("{what} requires the role operator on the whole cluster"))
+}
+
+/// Names the use of a field in a refusal.
+fn field_words(field: &str) -> String {
+    match field {
+        "primary" | "secondary" | "node" | "nodes" => "choosing a node",
+        "be" => "changing backend parameters for one start",
+        "force" => "forcing a start",
+        "fenced" => "declaring a node fenced",
+        "offline" => "marking an instance offline or online",
+        "os_params" | "os_params_private" | "os_params_secret" => "setting OS parameters",
+        "force_variant" => "forcing an OS variant",
+        "ignore_ipolicy" => "ignoring the instance policy",
+        "placement" => "overriding placement",
+        "schedule" => "making a schedule's backup",
+        "disk" | "disks" => "choosing disks",
+        other => return format!("the option {}", other.replace('_', "-")),
+    }
+    .to_owned()
 }
 
 impl Op {
@@ -46,11 +65,31 @@ impl Op {
         for (field, value) in fields.as_object().expect("an operation is a struct") {
             let is_set = !matches!(value, Value::Null | Value::Bool(false));
             if is_set && field != "operation" && !allowed.contains(&field.as_str()) {
-                let field = if ["primary", "secondary"].contains(&field.as_str()) { "a node" } else { field };
-                return Err(forbidden(&format!("setting {field}")));
+                return Err(forbidden(&field_words(field)));
             }
         }
         self.parts().iter().try_for_each(Op::check_confined_fields)
+    }
+
+    /// Keeps a request within its project's backups on a remote, and a drill on the node and pool of its instance.
+    pub(crate) fn confine_backups(&mut self, cluster: &Cluster, project: &Project) {
+        let sources = if let Op::InstanceAdd(op) = self {
+            Vec::from_iter(op.source.as_mut())
+        } else if let Op::InstanceMultiAlloc(batch) = self {
+            batch.instances.iter_mut().filter_map(|op| op.source.as_mut()).collect()
+        } else if let Op::InstanceRestore(op) = self {
+            Vec::from_iter(op.backup.source.as_deref_mut())
+        } else if let Op::BackupDrill(op) = self {
+            let instance = &cluster.instances[&op.instance];
+            op.node = Some(instance.primary.clone());
+            op.pool = op.pool.take().or_else(|| instance.disks.first().map(|disk| disk.volume.pool.clone()));
+            Vec::from_iter(op.backup.source.as_deref_mut())
+        } else {
+            Vec::new()
+        };
+        for source in sources {
+            source.only_project = Some(project.uuid);
+        }
     }
 
     /// Checks the values of the allowed fields.
@@ -61,22 +100,29 @@ impl Op {
             let drops_devices = |name: &str, value: &str| name == "pci_devices" && value.is_empty();
             params_except(&op.hv, drops_devices).and(params(&op.be))?;
             team.os(op.os.as_ref()).and(team.pool(op.pool.as_ref())).and(team.placement(&op.placement))?;
+            team.cdroms(&op.hv).and(team.remote(op.source.as_ref().and_then(|it| it.remote.as_ref())))?;
             op.disks.iter().try_for_each(|disk| team.disk(disk))?;
             op.nics.iter().try_for_each(|nic| team.nic(nic))?;
         } else if let Op::InstanceModify(op) = self {
-            params(&op.hv).and(params(&op.be))?;
+            params(&op.hv).and(params(&op.be)).and(team.cdroms(&op.hv))?;
             team.os(op.os.as_ref()).and(team.pool(op.pool.as_ref()))?;
             volumes::settings_of(&op.disks).try_for_each(|disk| team.disk(disk))?;
             op.nics.iter().filter_map(|change| change.parts().2).try_for_each(|nic| team.nic(nic))?;
         } else if let Op::InstanceStart(op) = self {
-            params(&op.hv)?;
+            params(&op.hv).and(team.cdroms(&op.hv))?;
         } else if let Op::InstanceReinstall(op) = self {
             team.os(op.os.as_ref().or(cluster.instances.get(&op.instance).map(|it| &it.os)))?;
         } else if let Op::BackupExport(op) = self {
             let is_allowed =
                 cluster.group_of(&op.node).is_some_and(|it| project.node_groups.contains(&it.uuid));
-            team.has(is_allowed, "node", op.node.as_str())?;
+            team.has(is_allowed, "node", op.node.as_str()).and(team.remote(op.remote.as_ref()))?;
+        } else if let Op::BackupUpload(op) = self {
+            team.remote(Some(&op.remote))?;
+        } else if let Op::BackupDrill(op) = self {
+            project.require(Ability::Drills).map_err(Denial::Unlisted)?;
+            team.pool(op.pool.as_ref())?;
         }
+        team.remote(self.backup_choice().and_then(|it| it.remote.as_ref()))?;
         self.parts().iter().try_for_each(|part| part.check_confined_values(cluster, project))
     }
 }
@@ -113,7 +159,26 @@ impl Team<'_> {
     }
 
     fn os(&self, os: Option<&OsName>) -> Result<(), Denial> {
-        os.map_or(Ok(()), |os| self.has(self.project.allows_os(os), "OS", os.as_str()))
+        os.map_or(Ok(()), |os| self.has(self.cluster.may_use_os(self.project, os), "OS", os.as_str()))
+    }
+
+    fn cdroms(&self, change: &ParamChange<HvParams>) -> Result<(), Denial> {
+        for image in HvParams::CDROMS
+            .iter()
+            .filter_map(|drive| change.get(drive))
+            .filter(|it| !it.is_empty() && *it != RESET)
+        {
+            let name =
+                OsName::parse(image).map_err(|_| forbidden("a CD-ROM image that is a file on the node"))?;
+            self.has(self.cluster.may_use_os(self.project, &name), "image", image)?;
+        }
+        Ok(())
+    }
+
+    fn remote(&self, name: Option<&RemoteName>) -> Result<(), Denial> {
+        let Some(name) = name else { return Ok(()) };
+        let remote = self.cluster.offsite.remotes.get(name);
+        self.has(remote.is_some_and(|it| self.project.remotes.contains(&it.uuid)), "remote", name.as_str())
     }
 
     fn pool(&self, pool: Option<&PoolName>) -> Result<(), Denial> {

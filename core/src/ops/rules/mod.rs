@@ -5,7 +5,7 @@
 
 pub(super) mod authorize;
 mod confinement;
-mod delegation;
+pub(super) mod delegation;
 pub(super) mod instance_policy;
 mod narrowing;
 mod object;

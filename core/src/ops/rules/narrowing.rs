@@ -9,12 +9,25 @@ use crate::{
 };
 
 fn narrows_project(before: &Project, after: &Project) -> bool {
-    let Project { uuid: _, name: _, description: _, quota, networks, pools, images, node_groups } = before;
+    let Project {
+        uuid: _,
+        name: _,
+        description: _,
+        quota,
+        networks,
+        pools,
+        images,
+        node_groups,
+        remotes,
+        abilities,
+    } = before;
     quota.iter().all(|(resource, limit)| after.quota.get(resource).is_some_and(|new| new <= limit))
         && networks.includes(&after.networks)
         && pools.includes(&after.pools)
         && images.includes(&after.images)
         && node_groups.includes(&after.node_groups)
+        && remotes.includes(&after.remotes)
+        && abilities.includes(&after.abilities)
 }
 
 /// A new password or second factor takes the access of whoever knew the old one.

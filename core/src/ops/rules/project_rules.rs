@@ -12,7 +12,7 @@ use crate::{
     names::{InstanceName, NodeName},
     ops::{
         BackupChoice, CheckInput, DataKind, EffectKind, InstanceAdd, JobEffect, JobEffects, ObjectKind, Op,
-        Refusal, TagsDel, TagsSet,
+        OsAdd, OsRemove, Refusal, TagsDel, TagsSet,
         common::{admin_settings, project_move},
     },
     tags::TagObject,
@@ -57,7 +57,10 @@ impl Op {
     }
 
     pub(crate) fn reads_backups(&self) -> bool {
-        self.selected_backups().is_some() || self.creations().iter().any(|add| add.source.is_some())
+        self.selected_backups().is_some()
+            || self.backup_choice().is_some()
+            || matches!(self, Op::BackupUpload(_))
+            || self.creations().iter().any(|add| add.source.is_some())
     }
 
     /// Lists the existing instances that it changes or copies.
@@ -68,7 +71,10 @@ impl Op {
         if let Op::TagsSet(TagsSet { object, .. }) | Op::TagsDel(TagsDel { object, .. }) = self {
             return if let TagObject::Instance(name) = object { vec![name.clone()] } else { Vec::new() };
         }
-        if self.row().object == ObjectKind::Instance && self.creations().is_empty() && !self.reads_backups() {
+        if self.row().object == ObjectKind::Instance
+            && self.creations().is_empty()
+            && self.selected_backups().is_none()
+        {
             return Vec::from_iter(InstanceName::parse(&self.target()));
         }
         self.creations().iter().filter_map(|add| Some(add.clone_of.as_ref()?.instance.clone())).collect()
@@ -96,6 +102,9 @@ impl Op {
                 (None, Some(name)) => cluster.project_named(name).ok(),
                 (instance, _) => cluster.project(instance.map_or(DEFAULT_PROJECT, |it| it.project)),
             };
+        }
+        if let Op::OsAdd(OsAdd { project, .. }) | Op::OsRemove(OsRemove { project, .. }) = self {
+            return cluster.project_named(project.as_ref()?).ok();
         }
         let mut all: Vec<_> = match (self.selected_backups(), self.creations()) {
             (Some((node, name)), _) => {
@@ -129,6 +138,7 @@ pub(crate) fn check(given: CheckInput<'_>, effects: &JobEffects) -> Result<(), R
             check_devices(cluster, before, after)?;
             if let Some(before) = before {
                 admin_settings::check(before, after)?;
+                check_schedules(cluster, before, after)?;
                 if before.up && after.up {
                     check_shrinking(cluster, project, before, after)?;
                 }
@@ -146,6 +156,7 @@ fn fills_from_saved(effect: &JobEffect, instance: &Instance) -> bool {
         DataKind::Disk => source.instance_uuid != Some(instance.uuid),
         DataKind::Writes
         | DataKind::Upload
+        | DataKind::Image
         | DataKind::Volume
         | DataKind::Drill
         | DataKind::Configuration
@@ -192,7 +203,7 @@ fn new_use(
         }
     }
     let is_new_os = !is_copy && before.is_none_or(|it| it.os != after.os);
-    (is_new_os && !project.allows_os(&after.os)).then(|| format!("OS {}", after.os))
+    (is_new_os && !cluster.may_use_os(project, &after.os)).then(|| format!("OS {}", after.os))
 }
 
 /// Warns of the projects that a new default takes beyond their quotas.
@@ -211,6 +222,17 @@ pub(crate) fn quota_warnings(old: &Cluster, effects: &JobEffects) -> Vec<String>
         }
     }
     warnings
+}
+
+/// A member must not end an instance's locked backups by changing its tags.
+fn check_schedules(cluster: &Cluster, before: &Instance, after: &Instance) -> Result<(), Refusal> {
+    let mut schedules = cluster.backup_schedules.iter();
+    match schedules.find(|(_, it)| it.is_locked && it.selects(before) && !it.selects(after)) {
+        Some((name, _)) => {
+            Err(Refusal::protected(format!("it would leave the locked backup schedule {name}")))
+        }
+        None => Ok(()),
+    }
 }
 
 /// No quota counts PCI devices, so a clone, an import or a rollback must not bring any.

@@ -67,7 +67,7 @@ impl Operation for ScheduleAdd {
             .node
             .clone()
             .ok_or_else(|| Refusal::invalid("specify the node that stores the backups".to_owned()))?;
-        self.settings.apply(given, &BackupSchedule::new(node, given.context.now_ms))
+        self.settings.apply(given, &self.name, &BackupSchedule::new(node, given.context.now_ms))
     }
 
     fn plan(&self, given: CheckInput<'_>, schedule: &BackupSchedule) -> Plan {

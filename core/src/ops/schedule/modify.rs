@@ -58,7 +58,7 @@ impl Operation for ScheduleModify {
         if self.settings == ScheduleSettings::default() {
             return Err(Refusal::invalid("nothing to change: specify a setting".to_owned()));
         }
-        self.settings.apply(given, before)
+        self.settings.apply(given, &self.name, before)
     }
 
     fn plan(&self, given: CheckInput<'_>, schedule: &BackupSchedule) -> Plan {

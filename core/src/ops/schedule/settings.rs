@@ -9,9 +9,11 @@ use crate::{
     locks::{LockName, Locks},
     model::{
         Cluster,
-        backup::{BackupSchedule, BackupSchedules, DAY_MS, Drills, GENERATIONS_MAX, TimeOfDay, TimeZone},
+        backup::{
+            BackupSchedule, BackupSchedules, DAY_MS, Drills, GENERATIONS_MAX, Offer, TimeOfDay, TimeZone,
+        },
     },
-    names::{InstanceName, NodeName, RemoteName, ScheduleName},
+    names::{InstanceName, NodeName, ProjectName, RemoteName, ScheduleName},
     ops::{
         Change, CheckInput, KnownName, NeededRelease, Plan, Properties, Refusal, backup::drill,
         common::lookup,
@@ -53,6 +55,11 @@ pub struct ScheduleSettings {
     pub drill_pool: Option<Change<PoolName>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drill_timeout_ms: Option<u64>,
+    /// The projects whose members may choose it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub projects: Option<Vec<ProjectName>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub locked: Option<bool>,
 }
 
 impl ScheduleSettings {
@@ -76,8 +83,11 @@ impl ScheduleSettings {
             || self.every_ms.or(self.drill_every_ms).is_some()
             || self.keep_last.is_some()
             || self.remote.is_some();
+        let is_for_teams = self.projects.is_some() || self.locked.is_some();
         Properties {
-            needs_release: is_new.then_some(NeededRelease::BACKUP_SETTINGS),
+            needs_release: is_for_teams
+                .then_some(NeededRelease::SELF_SERVICE)
+                .or(is_new.then_some(NeededRelease::BACKUP_SETTINGS)),
             ..Properties::default()
         }
     }
@@ -115,6 +125,7 @@ impl ScheduleSettings {
     pub(super) fn apply(
         &self,
         given: CheckInput<'_>,
+        name: &ScheduleName,
         before: &BackupSchedule,
     ) -> Result<BackupSchedule, Refusal> {
         let mut after = BackupSchedule {
@@ -128,6 +139,7 @@ impl ScheduleSettings {
             keep_last: self.keep_last.or(before.keep_last),
             remote: Change::apply(&self.remote, &before.remote),
             drills: self.drills(given, before.drills.as_ref())?,
+            is_locked: self.locked.unwrap_or(before.is_locked),
             ..before.clone()
         };
         if let Some(node) = &self.node {
@@ -138,6 +150,15 @@ impl ScheduleSettings {
                 .iter()
                 .map(|name| lookup::instance(given.cluster, name).map(|it| (name.clone(), it.uuid)));
             after.instances = found.collect::<Result<_, _>>()?;
+        }
+        if let Some(names) = &self.projects {
+            let projects = names
+                .iter()
+                .map(|it| Ok(given.cluster.project_named(it)?.uuid))
+                .collect::<Result<_, Refusal>>()?;
+            let tag =
+                Tag::parse(&format!("schedule:{name}")).map_err(|why| Refusal::invalid(why.to_string()))?;
+            after.offer = (!names.is_empty()).then_some(Offer { projects, tag });
         }
         if let Some(tags) = &self.tags {
             after.tags = tags.iter().cloned().collect();
@@ -165,20 +186,22 @@ fn check(schedule: &BackupSchedule) -> Result<(), Refusal> {
     let last = if is_daily { 0 } else { schedule.retention().last };
     let kept =
         usize::try_from(keep_daily.saturating_add(keep_weekly).saturating_add(last)).unwrap_or(usize::MAX);
-    Err(Refusal::invalid(if schedule.instances.is_empty() && schedule.tags.is_empty() {
-        "it would select nothing: specify --instances or --tags".to_owned()
-    } else if !(1..=GENERATIONS_MAX).contains(&kept) {
-        let last = if is_daily { String::new() } else { format!("the last {last}, ") };
-        format!(
-            "it must keep from 1 to {GENERATIONS_MAX} generations, not {last}{keep_daily} daily and {keep_weekly} weekly ones"
-        )
-    } else if !(1..=PARALLEL_MAX).contains(&parallel) {
-        format!("the number of parallel jobs must be from 1 to {PARALLEL_MAX}, not {parallel}")
-    } else if !(1000..=WINDOW_MS_MAX).contains(&window_ms) {
-        format!("the window must be from 1 s to 24 h, not {}", text::duration(window_ms))
-    } else {
-        return Ok(());
-    }))
+    Err(Refusal::invalid(
+        if schedule.instances.is_empty() && schedule.tags.is_empty() && schedule.offer.is_none() {
+            "it would select nothing: specify --instances or --tags, or offer it to --projects".to_owned()
+        } else if !(1..=GENERATIONS_MAX).contains(&kept) {
+            let last = if is_daily { String::new() } else { format!("the last {last}, ") };
+            format!(
+                "it must keep from 1 to {GENERATIONS_MAX} generations, not {last}{keep_daily} daily and {keep_weekly} weekly ones"
+            )
+        } else if !(1..=PARALLEL_MAX).contains(&parallel) {
+            format!("the number of parallel jobs must be from 1 to {PARALLEL_MAX}, not {parallel}")
+        } else if !(1000..=WINDOW_MS_MAX).contains(&window_ms) {
+            format!("the window must be from 1 s to 24 h, not {}", text::duration(window_ms))
+        } else {
+            return Ok(());
+        },
+    ))
 }
 
 /// Commits a schedule, or its removal.
@@ -195,7 +218,7 @@ pub(super) fn plan(cluster: &Cluster, name: &ScheduleName, after: Option<&Backup
             ));
         }
     }
-    if after.is_some_and(|it| it.selected(cluster).next().is_none()) {
+    if after.is_some_and(|it| it.offer.is_none() && it.selected(cluster).next().is_none()) {
         plan.warnings.push(format!("schedule {name} selects no instance at present"));
     }
     schedules.extend(after.map(|schedule| (name.clone(), schedule.clone())));

@@ -69,6 +69,7 @@ const WITHOUT_HOOKS: &[&str] = &[
     "OP_BACKUP_DRILL",
     "OP_BACKUP_RESTORE_SITE",
     "OP_LOGIN_POLICY_SET",
+    "OP_OS_CAPTURE",
 ];
 
 #[test]

@@ -111,8 +111,16 @@ pub(crate) async fn read_backup(
     if let Some(loss) = holder.and_then(|it| evidence::of_listing(cluster, remote, it, &listing)) {
         term.handle.answer(Input::RemoteListed(Box::new(loss))).await;
     }
-    let (backup, listed) =
-        source.choose(cluster, remote, &listing, purpose).map_err(|why| unreadable(remote, &why.message))?;
+    let projects = source.only_project.map(|project| BTreeSet::from([project]));
+    let reduced = projects.as_ref().map(|it| Cluster {
+        exports: cluster.exports_in(it),
+        offsite: cluster.offsite.clone(),
+        ..cluster.reduced_to(it)
+    });
+    let listing = projects.iter().fold(listing, |all, projects| all.of_projects(cluster, projects));
+    let (backup, listed) = source
+        .choose(reduced.as_ref().unwrap_or(cluster), remote, &listing, purpose)
+        .map_err(|why| unreadable(remote, &why.message))?;
     let record = query(term, (remote, &source.node), Selection::default(), Some(backup.snapshot.clone()))
         .await?
         .record;

@@ -107,5 +107,5 @@ fn check_method(who: &Principal, path: &str) -> Result<(), Status> {
         Some(_) if who.has_session && method(path) == "Submit" => Need::Somewhere(ClientRole::Reader),
         Some(need) => need,
     };
-    who.require(need, purpose(path).unwrap_or(method(path))).map(drop).map_err(denied)
+    who.require(need, purpose(path).unwrap_or("this request")).map(drop).map_err(denied)
 }

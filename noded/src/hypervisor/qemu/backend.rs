@@ -68,7 +68,7 @@ impl Qemu {
     ) -> Result<Self, HypervisorError> {
         let guests = Arc::new(Guests::open(places)?);
         let records = Arc::new(Records::open(places.state.join("mirrors"), Arc::clone(&changed))?);
-        let volumes = Volumes { stores: disks, users: places.users.clone() };
+        let volumes = Volumes { stores: disks, users: places.users.clone(), images: places.images.clone() };
         let launcher = Arc::new(Launcher {
             guests: Arc::clone(&guests),
             volumes: volumes.clone(),

@@ -6,14 +6,14 @@ use muster_core::{
 };
 
 use crate::{
-    convert::{WireError, fields},
+    convert::{WireError, fields, message::Field},
     v1,
 };
 
 /// Several times the devices of a guest, which leaves room for those that were unplugged.
 const PLACEMENTS_MAX: usize = 128;
 
-pub(super) fn write(Layout { devices, io_ports, dimms, taps: _ }: Layout) -> v1::GuestLayout {
+pub(super) fn write(Layout { devices, io_ports, dimms, media, taps: _ }: Layout) -> v1::GuestLayout {
     let placement = |(uuid, Placement { boot_rank, unit, vhost, mtu }): (uuid::Uuid, _)| v1::GuestPlacement {
         uuid: uuid.to_string(),
         boot_rank: boot_rank.into(),
@@ -25,6 +25,7 @@ pub(super) fn write(Layout { devices, io_ports, dimms, taps: _ }: Layout) -> v1:
         devices: devices.into_iter().map(placement).collect(),
         io_ports: io_ports.into_iter().map(Into::into).collect(),
         dimms_mib: dimms,
+        media: media.write(),
     }
 }
 
@@ -33,12 +34,13 @@ fn number<T: TryFrom<u32>>(field: &'static str, value: u32) -> Result<T, WireErr
 }
 
 pub(super) fn read(
-    v1::GuestLayout { devices, io_ports, dimms_mib }: v1::GuestLayout,
+    v1::GuestLayout { devices, io_ports, dimms_mib, media }: v1::GuestLayout,
 ) -> Result<Layout, WireError> {
     fields::count("guest.layout.devices", devices.len(), PLACEMENTS_MAX, "expected at most 128")?;
     fields::count("guest.layout.io_ports", io_ports.len(), PORTS_MAX.into(), "expected at most 32")?;
     fields::count("guest.layout.dimms_mib", dimms_mib.len(), DIMM_SLOTS, "expected at most 16")?;
-    let mut layout = Layout { dimms: dimms_mib, ..Layout::default() };
+    let mut layout =
+        Layout { dimms: dimms_mib, media: Field::read("guest.layout.media", media)?, ..Layout::default() };
     for v1::GuestPlacement { uuid, boot_rank, unit, vhost, mtu } in devices {
         let boot_rank = number("guest.layout.devices.boot_rank", boot_rank)?;
         let unit = number("guest.layout.devices.unit", unit)?;

@@ -53,7 +53,10 @@ impl Holdings {
             }
             NodeCall::ExportRemove { export } => drop(self.exports.remove(export)),
             // The simulated nodes have no OS definitions and no images.
-            NodeCall::OsVerify { .. } | NodeCall::ImagePublish { .. } | NodeCall::ImageRemove { .. } => {}
+            NodeCall::OsVerify { .. }
+            | NodeCall::ImagePublish { .. }
+            | NodeCall::ImageCapture { .. }
+            | NodeCall::ImageRemove { .. } => {}
             NodeCall::ExportCheck { export } => {
                 self.exports.get(export).filter(|directory| directory.published).ok_or("no such export")?;
             }

@@ -71,5 +71,7 @@ pub(crate) const REMOVE_IMAGE: Action = Action {
     is_harsh: true,
     row: &ops::OsRemove::ROW,
     fields: &[required("name", "Image", "", Kind::Fixed)],
-    operation: |_, form| Ok(Operation::OsRemove(v1::OsRemove { name: form.value("name").to_owned() })),
+    operation: |_, form| {
+        Ok(Operation::OsRemove(v1::OsRemove { name: form.value("name").to_owned(), project: None }))
+    },
 };

@@ -60,7 +60,7 @@ pub(crate) async fn upload(
     let v1::UploadImageResponse { node, upload, content, warnings } = stored?.into_inner();
     // In a task, so that a browser that leaves now does not strand the file.
     let job =
-        tokio::spawn(add(master.clone(), v1::OsAdd { name, node, upload, content, source_sha256: None }))
+        tokio::spawn(add(master.clone(), v1::OsAdd { name, node, upload, content, ..Default::default() }))
             .await;
     let job = job.map_err(|error| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))??;
     Ok(whole(JSON, json!({ "job": job, "warnings": warnings }).to_string()))

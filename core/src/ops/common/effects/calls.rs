@@ -10,6 +10,7 @@ use crate::{
     },
     names::{GenerationName, InstanceName, NodeName},
     offsite::RemoteAccess,
+    os_image::OsImage,
     spec::GuestSpec,
     storage::VolumeRef,
 };
@@ -21,6 +22,8 @@ pub(super) enum End<'a> {
     Export(Uuid),
     /// With its directory.
     Generation(Uuid, &'a GenerationName),
+    /// A new image.
+    Image(&'a OsImage),
     /// Data of which the configuration has no record. The plan's origin describes it.
     Outside,
 }
@@ -109,6 +112,7 @@ fn of_node<'a>(call: &'a Call, node: &'a NodeName, inner: &'a NodeCall) -> Vec<A
                 (None, None) => volumes.map(Action::Erase).collect(),
             };
         }
+        NodeCall::ImageCapture { disk, image, .. } => Action::Copy(End::Volume(disk.name), End::Image(image)),
         NodeCall::ExportRemove { export } => Action::DeleteBackup(End::Export(*export)),
         NodeCall::DisksSnapshot { disks, .. } => {
             return disks.iter().map(|(from, to)| volume_copy(*from, *to)).collect();

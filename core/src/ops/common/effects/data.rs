@@ -151,7 +151,7 @@ impl Tracer<'_> {
             End::Generation(directory, name) => added
                 .chain(self.cluster.exports.values())
                 .find(|it| it.directory() == directory && it.generation_name().as_ref() == Some(name)),
-            End::Volume(_) | End::Outside => None,
+            End::Volume(_) | End::Image(_) | End::Outside => None,
         }
     }
 
@@ -165,6 +165,7 @@ impl Tracer<'_> {
                 let involved = self.involved.all.values().filter_map(|change| change.before.as_ref());
                 involved.chain(self.cluster.instances.values()).find_map(|it| find(self.cluster, it, volume))
             }
+            End::Image(_) => None,
             End::Export(_) | End::Generation(..) => {
                 Some(Content::saved(DataLocation::of_backup(self.cluster, self.backup(end)?)))
             }
@@ -177,6 +178,14 @@ impl Tracer<'_> {
 
     /// Returns the place that one end of a copy is after the commit; `None` for a scratch volume.
     fn destination(&self, end: End<'_>) -> Option<DataLocation> {
+        if let End::Image(image) = end {
+            let project = image.project.map(|it| self.cluster.project_name(it).to_owned());
+            return Some(DataLocation {
+                name: Some(image.name.to_string()),
+                project,
+                ..DataLocation::new(DataKind::Image)
+            });
+        }
         let End::Volume(volume) = end else {
             return Some(DataLocation::of_backup(self.cluster, self.backup(end)?));
         };

@@ -59,6 +59,7 @@ fn classify(cluster: &Cluster, plan: &Plan, edit: &Edit) -> Option<(EffectKind, 
         | Edit::ReplicaLost { .. }
         | Edit::GuardSet { .. }
         | Edit::ExportChange { .. }
+        | Edit::BackupsDeleted { .. }
         | Edit::CleanupPut { .. }
         | Edit::CleanupRemove { .. }
         | Edit::TagsChange { object: Tagged::Instance(_), .. } => return None,

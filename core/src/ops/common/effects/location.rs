@@ -25,6 +25,8 @@ pub enum DataKind {
     Directory,
     /// A file that a client has sent, such as a disk of an OVF package.
     Upload,
+    /// An image that is made of a disk. Without a project, it is the site's.
+    Image,
     /// A volume that belongs to no instance.
     Volume,
     /// The temporary guest of a restore drill.
@@ -48,7 +50,7 @@ pub struct DataLocation {
     pub tags: BTreeSet<String>,
     /// The image or OS definition from which the data was installed.
     pub os: Option<OsName>,
-    /// The disk, snapshot, volume or target, or the ID of the backup.
+    /// The disk, snapshot, image, volume or target, or the ID of the backup.
     pub name: Option<String>,
     pub generation: Option<u32>,
     pub node: Option<NodeName>,
@@ -131,6 +133,7 @@ impl DataLocation {
                 format!("the export in {}", self.address.as_deref().unwrap_or_default())
             }
             (DataKind::Upload, _) => "an uploaded file".to_owned(),
+            (DataKind::Image, _) => format!("image {name}"),
             (DataKind::Volume, _) => format!("volume {name}"),
             (DataKind::Drill, _) => "a temporary guest".to_owned(),
             (DataKind::Configuration, _) => "the configuration".to_owned(),

@@ -61,6 +61,9 @@ pub struct ImportSource {
     /// The instance of an export that is named by its UUID, which the lock needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_instance: Option<InstanceName>,
+    /// Set for a team's job: the only project whose backups on the remote it may choose from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_project: Option<Uuid>,
 }
 
 /// The parts of an export that the user does not want restored.
@@ -95,6 +98,7 @@ impl ImportSource {
             omitted: Omitted::default(),
             expected_nics: Vec::new(),
             expected_instance: None,
+            only_project: None,
         }
     }
 

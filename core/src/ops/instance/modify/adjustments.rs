@@ -4,14 +4,14 @@
 
 use super::InstanceModify;
 use crate::{
-    calls::{Adjustment, HotplugChange},
+    calls::{Adjustment, HotplugChange, Medium},
     model::{Cluster, Instance},
     ops::{
         Plan, Refusal,
         common::{lookup, plan_parts, volumes},
         instance::parts::hotplug::Hotplug,
     },
-    params::DiskParams,
+    params::{CdromImage, DiskParams, HvParams},
     spec::{DiskSpec, GuestSpec},
 };
 
@@ -33,6 +33,7 @@ impl Adjustments {
         if before.up && op.hotplug != Hotplug::Never {
             all.limit_disks(op, cluster, before, after);
             all.resize(op, cluster, before, after);
+            all.change_media(op, cluster, after);
         }
         if let Some(mib) = op.runtime_memory_mib {
             check_runtime_memory(cluster, after, mib)?;
@@ -72,10 +73,26 @@ impl Adjustments {
         }
     }
 
+    /// A file on the node takes a restart, which checks its path.
+    fn change_media(&mut self, op: &InstanceModify, cluster: &Cluster, after: &Instance) {
+        let configured = GuestSpec::of(cluster, after);
+        for (drive, content) in configured.cdroms().into_iter().enumerate() {
+            let image = match content {
+                _ if op.hv.get(HvParams::CDROMS[drive]).is_none() => continue,
+                Some(CdromImage::File(_)) => continue,
+                Some(CdromImage::Uploaded(name)) => configured.cdrom_images[drive].map(|uuid| (name, uuid)),
+                None => None,
+            };
+            let medium = Medium { is_second_drive: drive == 1, image };
+            self.steps.push((Adjustment::Cdrom(medium), op.hotplug == Hotplug::Required));
+        }
+    }
+
     /// Returns a guest's specification after those that it seems to allow have succeeded.
     pub(crate) fn applied_to(&self, mut guest: GuestSpec) -> GuestSpec {
         for (adjustment, _) in &self.steps {
-            if adjustment.check(&guest).is_ok() {
+            // The guest may have kept a drive that the configuration no longer has.
+            if matches!(adjustment, Adjustment::Cdrom(_)) || adjustment.check(&guest).is_ok() {
                 adjustment.apply(&mut guest);
             }
         }
@@ -88,7 +105,10 @@ impl Adjustments {
             let name = &instance.name;
             let advice = match adjustment {
                 Adjustment::Balloon(_) => "any other change of this job is saved".to_owned(),
-                Adjustment::DiskLimits { .. } | Adjustment::Vcpus(_) | Adjustment::Memory(_) => {
+                Adjustment::DiskLimits { .. }
+                | Adjustment::Vcpus(_)
+                | Adjustment::Memory(_)
+                | Adjustment::Cdrom(_) => {
                     format!("the change takes effect at the next start (gnt-instance reboot -t full {name})")
                 }
             };

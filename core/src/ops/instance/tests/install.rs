@@ -50,7 +50,8 @@ fn a_real_guest_with_little_memory_gets_a_warning() {
 #[test]
 fn an_instance_outlives_its_image_but_cannot_be_reinstalled_from_it() {
     let op = add("debian13");
-    let cluster = committed(&OsRemove { name: examples::image().name }, &committed(&op, &cluster()));
+    let cluster =
+        committed(&OsRemove { name: examples::image().name, project: None }, &committed(&op, &cluster()));
     assert!(GuestSpec::of(&cluster, &cluster.instances[&op.name]).os_is_image);
     refused(&InstanceReinstall::new(op.name), &cluster, "image debian13 has been removed");
 }

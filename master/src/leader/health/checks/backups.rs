@@ -2,7 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use muster_core::{hooks::timestamp, model::Cluster, problems::Key, verify::VerifyCode};
+use muster_core::{
+    hooks::timestamp,
+    model::{
+        Cluster,
+        backup::{BackupSchedule, Deletion},
+    },
+    names::ScheduleName,
+    problems::Key,
+    text::counted,
+    verify::VerifyCode,
+};
+use muster_host::wall_clock_ms;
 
 use super::findings::{Findings, listed};
 use crate::leader::{
@@ -44,6 +55,7 @@ pub(super) fn backup_findings(term: &LeaderState, cluster: &Cluster, findings: &
         }
     }
     for (name, schedule) in cluster.backup_schedules.iter() {
+        deletion_findings(cluster, name, schedule, findings);
         let uuids = BTreeSet::from_iter(schedule.selected(cluster).map(|instance| instance.uuid));
         let gone = schedule
             .instances
@@ -53,10 +65,31 @@ pub(super) fn backup_findings(term: &LeaderState, cluster: &Cluster, findings: &
             &format!("backup schedule {name} names instances that do not exist"),
             gone.map(|(name, _)| name),
         );
-        if let Some(text) =
-            gone.or_else(|| uuids.is_empty().then(|| format!("backup schedule {name} selects no instance")))
-        {
+        if let Some(text) = gone.or_else(|| {
+            (uuids.is_empty() && schedule.offer.is_none())
+                .then(|| format!("backup schedule {name} selects no instance"))
+        }) {
             findings.warning("cluster", &cluster.name, VerifyCode::ClusterBackup, text);
+        }
+    }
+}
+
+fn deletion_findings(
+    cluster: &Cluster,
+    name: &ScheduleName,
+    schedule: &BackupSchedule,
+    findings: &mut Findings,
+) {
+    for deletion in schedule.deletions.iter().filter(|it| it.is_recent(wall_clock_ms())) {
+        let Deletion { caller, instance, count, .. } = deletion;
+        let at = timestamp(deletion.at_ms / 1000 * 1000).replace(".000", "");
+        let text = format!(
+            "{caller} deleted {} of {instance} in schedule {name} at {at}",
+            counted(*count, "generation")
+        );
+        match cluster.instances.values().find(|it| Some(it.uuid) == deletion.owner) {
+            Some(owner) => findings.error("instance", &owner.name, VerifyCode::InstanceBackup, text),
+            None => findings.error("cluster", &cluster.name, VerifyCode::ClusterBackup, text),
         }
     }
 }

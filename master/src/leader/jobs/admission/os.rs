@@ -8,7 +8,7 @@ use std::{
 use futures::future::join_all;
 use muster_core::{
     model::Cluster,
-    names::{NodeName, OsName, nearest},
+    names::{NodeName, nearest},
     ops::{OsNodes, OsUse},
     refusal::Refusal,
 };
@@ -94,9 +94,14 @@ async fn check_on(
     match outdated(handle, node).filter(|_| used.needs_lists()) {
         Some(info) => Err(Refusal::node_unavailable(info.needs_upgrade(node, "OS variants and parameters"))
             .about("node", node)),
-        None => {
-            check_listed(used, node, &listed.oses, &Vec::from_iter(cluster.images.keys().map(OsName::as_str)))
-        }
+        None => check_listed(
+            used,
+            node,
+            &listed.oses,
+            &Vec::from_iter(
+                cluster.images.values().filter(|it| it.project.is_none()).map(|it| it.name.as_str()),
+            ),
+        ),
     }
 }
 
@@ -145,6 +150,8 @@ mod tests {
         ops::{InstanceModify, Operation, examples},
         params::{Overrides, ParamChange, SecretOsParams},
     };
+
+    use muster_core::names::OsName;
 
     use super::*;
 

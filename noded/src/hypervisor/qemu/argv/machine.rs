@@ -54,6 +54,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, machine: &Machine, resourc
         // media.rs
         cdrom_image_path: _,
         cdrom2_image_path: _,
+        cdrom_drive: _,
         cdrom_disk_type: _,
         // screen.rs
         vga: _,

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use muster_core::{
-    params::{CdromImage, CdromType, DiskType, HvParams},
+    params::{CdromType, DiskType, HvParams},
     spec::GuestSpec,
 };
 use serde_json::{Value, json};
@@ -21,20 +21,28 @@ pub(super) const IDE_POSITION_FIRST: usize = 2;
 
 /// A CD-ROM drive.
 #[derive(Debug, Clone, Copy)]
-pub(in super::super) struct Drive<'a> {
-    pub(in super::super) index: usize,
-    pub(in super::super) parameter: &'static str,
-    pub(in super::super) image: &'a CdromImage,
+struct Drive {
+    index: usize,
     model: CdromType,
 }
 
-/// Lists the drives that have an image.
-pub(in super::super) fn drives(hv: &HvParams) -> impl Iterator<Item = Drive<'_>> {
-    let images = HvParams::CDROMS.into_iter().zip([&hv.cdrom_image_path, &hv.cdrom2_image_path]);
-    images.enumerate().filter_map(|(index, (parameter, image))| {
-        let model = hv.cdrom_types()[index]?;
-        Some(Drive { index, parameter, image: image.as_ref()?, model })
-    })
+fn drives(hv: &HvParams) -> impl Iterator<Item = Drive> {
+    hv.cdrom_types().into_iter().enumerate().filter_map(|(index, model)| Some(Drive { index, model: model? }))
+}
+
+/// Returns the name of the block node in a drive.
+pub(in super::super) fn cdrom_node(index: usize) -> String {
+    format!("cdrom{index}")
+}
+
+pub(in super::super) fn cdrom_id(index: usize) -> String {
+    format!("vd-cdrom{index}")
+}
+
+/// Returns the block node for a file that is only read. Its format is never probed, and it takes no lock.
+pub(in super::super) fn read_only_node(name: &str, path: &str) -> Value {
+    let file = json!({ "driver": "file", "filename": path, "locking": "off" });
+    json!({ "driver": "raw", "node-name": name, "read-only": true, "file": file })
 }
 
 pub(super) fn ide_disks(guest: &GuestSpec) -> usize {
@@ -57,9 +65,7 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, resources: &Resources<'_>)
         pci::add_medium(line, controller, MediaSlot::Cdrom, hv);
     }
     for (position, drive) in (ide_disks(guest).max(IDE_POSITION_FIRST)..).zip(drives(hv)) {
-        if let Some(image) = &resources.cdroms[drive.index] {
-            cdrom(line, hv, drive, image, position);
-        }
+        cdrom(line, hv, drive, resources.cdroms[drive.index].as_deref(), position);
     }
     if guest.cloud_init.is_some() {
         line.read_only_node("seed", &text(&resources.files.seed));
@@ -69,12 +75,16 @@ pub(super) fn add(line: &mut Line, guest: &GuestSpec, resources: &Resources<'_>)
     }
 }
 
-fn cdrom(line: &mut Line, hv: &HvParams, drive: Drive<'_>, image: &Path, ide_position: usize) {
-    let node = format!("cdrom{}", drive.index);
-    line.read_only_node(&node, &text(image));
+fn cdrom(line: &mut Line, hv: &HvParams, drive: Drive, image: Option<&Path>, ide_position: usize) {
+    let node = cdrom_node(drive.index);
+    if let Some(image) = image {
+        line.read_only_node(&node, &text(image));
+    }
     let complete = |mut device: Value| {
-        device["id"] = json!(format!("vd-{node}"));
-        device["drive"] = json!(node);
+        device["id"] = json!(cdrom_id(drive.index));
+        if image.is_some() {
+            device["drive"] = json!(node);
+        }
         if let Some(bootindex) = boot::cdrom_index(hv).filter(|_| drive.index == 0) {
             device["bootindex"] = json!(bootindex);
         }

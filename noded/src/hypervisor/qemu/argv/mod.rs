@@ -150,13 +150,8 @@ impl Line {
         self.option(name, value.to_string());
     }
 
-    /// Adds a block node for a file that is only read. Its format is never probed, and it takes no lock.
     fn read_only_node(&mut self, name: &str, path: &str) {
-        let file = json!({ "driver": "file", "filename": path, "locking": "off" });
-        self.json(
-            "-blockdev",
-            &json!({ "driver": "raw", "node-name": name, "read-only": true, "file": file }),
-        );
+        self.json("-blockdev", &media::read_only_node(name, path));
     }
 }
 

@@ -21,6 +21,8 @@ use crate::{
 pub(crate) struct Volumes {
     pub(crate) stores: DiskStores,
     pub(crate) users: GuestUsers,
+    /// The directory of the images that CD-ROM drives hold.
+    pub(crate) images: PathBuf,
 }
 
 impl Volumes {

@@ -6,7 +6,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use muster_core::{params::CdromImage, spec::GuestSpec};
+use muster_core::{
+    params::{CdromImage, HvParams},
+    spec::GuestSpec,
+};
 use muster_host::OpenFiles;
 
 use crate::{
@@ -59,19 +62,19 @@ pub(crate) fn lend_cdroms(
     open: &mut OpenFiles,
 ) -> Result<[Option<PathBuf>; 2], HypervisorError> {
     let mut lent = [None, None];
-    for drive in argv::media::drives(&guest.hv) {
-        lent[drive.index] = Some(match drive.image {
+    for (index, image) in guest.cdroms().into_iter().enumerate() {
+        let (Some(image), parameter) = (image, HvParams::CDROMS[index]) else { continue };
+        lent[index] = Some(match image {
             CdromImage::File(path) => {
-                lend_host_file(users, guest, drive.parameter, Path::new(path.as_str()), open)?
+                lend_host_file(users, guest, parameter, Path::new(path.as_str()), open)?
             }
             CdromImage::Uploaded(name) => {
-                let path = guest.cdrom_images[drive.index].map(|uuid| images.join(uuid.to_string()));
+                let path = guest.cdrom_images[index].map(|uuid| images.join(uuid.to_string()));
                 let missing = || HypervisorError::Start {
                     instance: guest.uuid,
                     words: format!(
-                        "this node lacks the ISO image {name}: unless that was removed, gnt-instance modify -H {}={name} \
-                         makes nodes fetch it",
-                        drive.parameter
+                        "this node lacks the ISO image {name}: unless that was removed, gnt-instance modify -H {parameter}={name} \
+                         makes nodes fetch it"
                     ),
                 };
                 users.lend(&path.filter(|path| path.exists()).ok_or_else(missing)?, open)?

@@ -7,6 +7,7 @@
 
 mod disks;
 mod growth;
+mod media;
 mod nics;
 mod reconcile;
 mod release;
@@ -136,6 +137,7 @@ async fn change_locked(
         Action::Adjust(&Adjustment::Balloon(mib)) => {
             balloon::set(devices.guest, devices.client, mib, cancel).await?
         }
+        Action::Adjust(Adjustment::Cdrom(medium)) => media::change(devices, &volumes.images, medium).await?,
         Action::PlugDisk(disk) => disks::plug(volumes, devices, disk).await?,
         Action::UnplugDisk(disk) => disks::unplug(devices, disk, cancel).await?,
         Action::GrowDisk { volume, size_mib } => disks::grow(volumes, devices, volume, size_mib).await?,
