@@ -73,6 +73,25 @@ fn fields_of_0_4_0(request: &SubmitRequest) -> Vec<&'static str> {
             ];
             fields.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)).collect()
         }
+        Some(
+            Operation::OsAdd(v1::OsAdd { project: Some(_), .. })
+            | Operation::OsRemove(v1::OsRemove { project: Some(_), .. })
+            | Operation::UserAdd(v1::UserAdd { project: Some(_), .. }),
+        ) => vec!["project"],
+        Some(Operation::UserAdd(op)) if op.second_factor.is_some() => vec!["second factors"],
+        Some(Operation::UserModify(op)) if op.second_factor.is_some() || op.reset_second_factor => {
+            vec!["second factors"]
+        }
+        Some(
+            Operation::ScheduleAdd(v1::ScheduleAdd { settings: Some(it), .. })
+            | Operation::ScheduleModify(v1::ScheduleModify { settings: Some(it), .. }),
+        ) if it.locked() || it.projects.as_ref().is_some_and(|list| !list.items.is_empty()) => {
+            vec!["a schedule's projects and lock"]
+        }
+        Some(
+            Operation::ProjectAdd(v1::ProjectAdd { settings: Some(it), .. })
+            | Operation::ProjectModify(v1::ProjectModify { settings: Some(it), .. }),
+        ) if it.remotes.is_some() || it.abilities.is_some() => vec!["a project's remotes and abilities"],
         Some(Operation::SiteRestore(_)) => vec!["the restore of a site"],
         Some(Operation::RemoteCheck(op)) if op.accept_loss => vec!["accept_loss"],
         Some(

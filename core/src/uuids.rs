@@ -69,7 +69,13 @@ fn name_of(uuid: Uuid, plan: Option<&Plan>, cluster: Option<&Cluster>) -> Option
     }
     // The image of a disk's upload is in no edit.
     let put = plan.into_iter().flat_map(|plan| &plan.steps).filter_map(|step| {
-        if let Call::Node(_, NodeCall::ImagePublish { image, .. }) = &step.call { Some(image) } else { None }
+        if let Call::Node(_, NodeCall::ImagePublish { image, .. } | NodeCall::ImageCapture { image, .. }) =
+            &step.call
+        {
+            Some(image)
+        } else {
+            None
+        }
     });
     let mut images = put.chain(cluster.into_iter().flat_map(|cluster| cluster.images.values()));
     if let Some(image) = images.find(|image| image.uuid == uuid) {

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    names::{InstanceName, OsName},
+    names::InstanceName,
     params::{CdromType, DiskParams},
-    spec::{DIMM_SLOTS, GuestSpec},
+    spec::{DIMM_SLOTS, GuestSpec, Medium},
     text::{counted, size},
 };
 
@@ -29,20 +29,7 @@ pub enum Adjustment {
     Cdrom(Medium),
 }
 
-/// The content of a CD-ROM drive that has changed since the guest's start.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Medium {
-    pub is_second_drive: bool,
-    /// An uploaded image, or `None` for an empty drive.
-    pub image: Option<(OsName, Uuid)>,
-}
-
 impl Medium {
-    /// Returns the index of its drive.
-    pub fn drive(&self) -> usize {
-        usize::from(self.is_second_drive)
-    }
-
     fn check(&self, guest: &GuestSpec) -> Result<(), String> {
         match guest.hv.cdrom_types()[self.drive()] {
             Some(CdromType::Ide | CdromType::ScsiCd) => Ok(()),

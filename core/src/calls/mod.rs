@@ -43,7 +43,7 @@ mod offsite;
 mod os;
 mod volume;
 
-pub use adjustment::{Adjustment, Medium};
+pub use adjustment::Adjustment;
 pub use backup::{BackupCall, BackupImage, GenerationRef, VolumeCopy};
 pub use description::{Description, Feature, GuestEffect};
 pub use ganeti::{GanetiCall, GanetiRecord, GanetiVolume};

@@ -69,7 +69,7 @@ impl Submission {
     pub fn locks(&self) -> Locks {
         match (&self.context.repair, self.context.confined_to()) {
             (Some(repair), _) => repair.locks.clone(),
-            (None, Some(project)) if matches!(self.op, Op::BackupDrill(_)) => {
+            (None, Some(project)) if self.op.properties().is_drill => {
                 self.op.locks().exclusive(LockName::Drills(&project.name))
             }
             (None, _) => self.op.locks(),

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::calls::Medium;
+use crate::names::OsName;
 
 /// The numbers of a running guest's devices. The node's hypervisor assigns them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,4 +40,19 @@ pub struct Placement {
     /// The MTU that a NIC announces to the guest; `None` for Ethernet's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u16>,
+}
+
+/// The content of a CD-ROM drive that has changed since the guest's start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Medium {
+    pub is_second_drive: bool,
+    /// An uploaded image, or `None` for an empty drive.
+    pub image: Option<(OsName, Uuid)>,
+}
+
+impl Medium {
+    /// Returns the index of its drive.
+    pub fn drive(&self) -> usize {
+        usize::from(self.is_second_drive)
+    }
 }

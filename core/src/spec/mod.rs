@@ -15,7 +15,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-pub use layout::{Layout, Placement};
+pub use layout::{Layout, Medium, Placement};
 pub use pending::PendingChange;
 
 use crate::{

@@ -150,6 +150,7 @@ impl Operation for BackupDrill {
     fn properties(&self) -> Properties {
         Properties {
             is_copy: true,
+            is_drill: true,
             needs_release: Some(NeededRelease::BACKUP_SETTINGS),
             ..Properties::default()
         }

@@ -12,6 +12,8 @@ pub struct Properties {
     pub is_copy: bool,
     /// It only reads an instance's disks, so a rescue may interrupt it.
     pub is_backup: bool,
+    /// It runs a guest that no quota counts, so a project runs one at a time.
+    pub is_drill: bool,
     pub rescue: Option<Rescue>,
     /// A guest that is up keeps running while its primary node changes.
     pub moves_live: bool,

@@ -98,7 +98,8 @@ impl Operation for OsCapture {
         let capture = NodeCall::ImageCapture {
             instance: instance.uuid,
             disk: disks[0].volume.clone(),
-            image: image.clone(),
+            // Nodes know no projects.
+            image: OsImage { project: None, ..image.clone() },
         };
         let mut plan = plan_new(given.cluster, &instance.primary, capture, image);
         let users = self

@@ -4,7 +4,7 @@
 
 use super::InstanceModify;
 use crate::{
-    calls::{Adjustment, HotplugChange, Medium},
+    calls::{Adjustment, HotplugChange},
     model::{Cluster, Instance},
     ops::{
         Plan, Refusal,
@@ -12,7 +12,7 @@ use crate::{
         instance::parts::hotplug::Hotplug,
     },
     params::{CdromImage, DiskParams, HvParams},
-    spec::{DiskSpec, GuestSpec},
+    spec::{DiskSpec, GuestSpec, Medium},
 };
 
 /// The adjustments of one modification, in order.

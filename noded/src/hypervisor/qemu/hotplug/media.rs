@@ -2,7 +2,7 @@
 
 use std::{fs::File, os::fd::AsFd, path::Path};
 
-use muster_core::calls::{Adjustment, Medium};
+use muster_core::{calls::Adjustment, spec::Medium};
 
 use super::Devices;
 use crate::{
