@@ -88,8 +88,7 @@ pub(crate) enum BackupOperation {
     ///
     /// The exported disks, NICs, parameters and tags are restored, unless you specify others: --disk and --net override
     /// the exported device at their index. An address that is already in use is skipped with a warning.
-    #[command(mut_arg("disk_template", |flag| flag.required_unless_present("pool")))]
-    #[command(after_help = "Example: gnt-backup import -t file -n node1 --src-node node2 web1")]
+    #[command(after_help = "Example: gnt-backup import -n node1 --src-node node2 web1")]
     Import {
         #[command(flatten)]
         new: Box<NewInstance>,

@@ -21,7 +21,7 @@ pub(crate) struct ConnectionFlags {
     /// Key of the client certificate [env: MUSTER_KEY]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// Certificate of the cluster's CA [env: MUSTER_CA]
+    /// Certificate of the cluster's CA; with it, an API token in MUSTER_TOKEN_FILE or MUSTER_TOKEN replaces --cert and --key [env: MUSTER_CA]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,
 }
@@ -108,6 +108,9 @@ pub(crate) struct ListFlags {
     /// Print an array of JSON objects
     #[arg(long, conflicts_with_all = ["separator", "no_headers", "units"])]
     pub(crate) json: bool,
+    /// Print CSV for a spreadsheet, with quoting, and with an apostrophe before a text that looks like a formula
+    #[arg(long, conflicts_with_all = ["separator", "json"])]
+    pub(crate) csv: bool,
 }
 
 /// The unit of the sizes in a listing.

@@ -44,6 +44,7 @@ mod redact;
 pub(crate) mod remote;
 pub(crate) mod schedule;
 mod selection;
+mod short_help;
 mod since;
 mod site;
 pub(crate) mod snapshot;
@@ -113,6 +114,9 @@ Examples:
   gnt job info 17
 
 `gnt-instance list` and `gnt instance list` are the same.
+
+From another machine, with an API token and ca.pem from the web console's Access page:
+  export MUSTER_MASTER=HOST:1810 MUSTER_CA=ca.pem MUSTER_TOKEN_FILE=token
 
 Exit codes: 0 success; 1 failed, refused or denied; 2 usage error; 3 the master is unreachable or on another host. \
 The manual's page on jobs has the rare codes 4 and 14.";
@@ -267,6 +271,9 @@ pub(crate) fn parse(argv: Vec<OsString>) -> Result<CommandLine, clap::Error> {
         return Ok(line);
     }
     parse_utf8(&argv).or_else(|error| match as_help_flag(&error, &argv) {
+        None if error.kind() == ErrorKind::DisplayHelp => {
+            Err(short_help::of(program(&argv), &argv).unwrap_or(error))
+        }
         Some(argv) => parse(argv),
         None => Err(hints::explained(redact::redacted(error, &argv), &argv)),
     })

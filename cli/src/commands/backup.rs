@@ -15,6 +15,7 @@ use muster_proto::v1::{ExportInfo, ListExportsRequest};
 
 use super::{
     fetch_config, hardware,
+    instance::add::choose_template,
     operation::{self, OperationBatch},
     remote, restore, schedule, show, texts, warn_if_given,
 };
@@ -30,6 +31,11 @@ pub(super) async fn run(connection: &ConnectionFlags, mut verb: BackupVerb) -> R
     }) = &mut verb
     {
         *node = Some(remote::node_of(connection, name).await?);
+    }
+    if let BackupVerb::Operation(BackupOperation::Import { new, .. }) = &mut verb
+        && new.disk_template.is_none()
+    {
+        choose_template(&Master::connect(connection).await?, new).await?;
     }
     match verb {
         BackupVerb::Query(query) => show::exports(connection, query).await,

@@ -5,6 +5,7 @@ use std::{ops::Deref, rc::Rc, time::Duration};
 use muster_client::{
     fields::{self as shared, Context, Kind},
     filter::{self, Filter},
+    spreadsheet,
 };
 use muster_core::text::DRY_RUN_MARK;
 use serde_json::Value as Json;
@@ -176,6 +177,7 @@ pub(crate) struct Selection<T: 'static> {
 
 enum Form {
     Json,
+    Csv { headers: bool },
     Columns { headers: bool },
     Separated { separator: String, headers: bool },
 }
@@ -191,6 +193,7 @@ pub(crate) fn select<T>(
     let headers = !flags.no_headers;
     let form = match (&flags.separator, flags.json) {
         (_, true) => Form::Json,
+        (_, false) if flags.csv => Form::Csv { headers },
         (Some(separator), false) => Form::Separated { separator: separator.clone(), headers },
         (None, false) => Form::Columns { headers },
     };
@@ -294,7 +297,15 @@ impl<T> Selection<T> {
             Form::Json => {
                 format!("{:#}", Json::Array(rows.iter().map(|row| object(&self.fields, row)).collect()))
             }
-            Form::Separated { separator, headers } => self.separated(&rows, separator, *headers),
+            Form::Csv { headers } => {
+                let text =
+                    |value: &Value| if *value == Value::Absent { String::new() } else { value.for_scripts() };
+                spreadsheet::csv(self.cells(&rows, *headers, text))
+            }
+            Form::Separated { separator, headers } => {
+                let lines = self.cells(&rows, *headers, Value::for_scripts).into_iter();
+                lines.map(|cells| cells.join(separator) + "\n").collect()
+            }
             Form::Columns { headers } => self.columns(&rows, *headers),
         })
     }
@@ -304,13 +315,13 @@ impl<T> Selection<T> {
         self.units.and_then(|units| value.size_in(units)).unwrap_or_else(|| plain(value))
     }
 
-    fn separated(&self, rows: &[&T], separator: &str, headers: bool) -> String {
+    fn cells(&self, rows: &[&T], headers: bool, plain: fn(&Value) -> String) -> Vec<Vec<String>> {
         let titles =
             headers.then(|| self.fields.iter().map(|field| field.title.to_owned()).collect::<Vec<_>>());
-        let lines = rows.iter().map(|row| {
-            self.fields.iter().map(|field| self.cell(&field.value(row), Value::for_scripts)).collect()
-        });
-        titles.into_iter().chain(lines).map(|cells| cells.join(separator) + "\n").collect()
+        let lines = rows
+            .iter()
+            .map(|row| self.fields.iter().map(|field| self.cell(&field.value(row), plain)).collect());
+        titles.into_iter().chain(lines).collect()
     }
 
     fn columns(&self, rows: &[&T], headers: bool) -> String {

@@ -1,5 +1,6 @@
 //! The last lines of `gnt-instance add`: the new instance's address, and how to log in.
 
+use muster_client::suggestions::ssh_arguments;
 use muster_core::params::{NicMode, NicParams};
 use muster_proto::{
     convert::params::resolved,
@@ -14,11 +15,12 @@ fn reach(
     cluster: &ClusterInfo,
 ) -> Option<(String, Option<String>)> {
     let (params, name, node) = (resolved::<NicParams>(&nic.params), &instance.name, &instance.primary);
+    let ssh = ssh_arguments(instance, nic, "USER");
     Some(match (params.mode, params.ssh_port, &nic.ip) {
         (NicMode::None, ..) => return None,
         (NicMode::User, Some(port), _) => (
             format!("behind NAT; port {} of 127.0.0.1 on {node} leads to its SSH server", port.0),
-            Some(format!("-p {} USER@127.0.0.1, on {node}", port.0)),
+            ssh.map(|ssh| format!("{ssh}, on {node}")),
         ),
         (NicMode::User, None, _) if params.restrict && cluster.caller_confined => (
             format!(
@@ -32,11 +34,7 @@ fn reach(
             ),
             None,
         ),
-        (NicMode::Bridged | NicMode::Routed, _, Some(ip))
-            if nic.network.is_some() || instance.cloud_init.is_none() =>
-        {
-            (ip.clone(), Some(format!("USER@{ip}")))
-        }
+        (NicMode::Bridged | NicMode::Routed, _, Some(ip)) if ssh.is_some() => (ip.clone(), ssh),
         (NicMode::Bridged | NicMode::Routed, ..) if instance.cloud_init.is_none() => {
             (format!("as the guest configures it; the MAC address is {}", nic.mac), None)
         }

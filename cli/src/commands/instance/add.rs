@@ -15,7 +15,8 @@ use muster_proto::{
 };
 
 use crate::{
-    args::{ConnectionFlags, with_shorthand},
+    args::{ConnectionFlags, NewInstance, with_shorthand},
+    commands::hardware,
     exit::Failure,
     output::{next_steps, note},
 };
@@ -34,6 +35,24 @@ pub(in crate::commands) async fn with_defaults(
         note(&format!("defaults for {}: {}", add.name, chosen.join(", ")));
     }
     Ok(add)
+}
+
+/// Chooses the storage of an imported instance, unless the command line does.
+pub(in crate::commands) async fn choose_template(
+    master: &Master,
+    new: &mut NewInstance,
+) -> Result<(), Failure> {
+    if new.disk_template.is_some() {
+        return Ok(());
+    }
+    let add = hardware::new_instance(new.clone(), None)?;
+    if add.secondary.is_some() {
+        new.disk_template = Some(DiskTemplate::Mirror);
+    } else if add.pool.is_none() {
+        let cluster = answer(master.queries().get_cluster(GetClusterRequest {})).await?;
+        new.disk_template = Some(suggestions::default_template(&cluster));
+    }
+    Ok(())
 }
 
 /// Fills in what the command line omits, and describes that.

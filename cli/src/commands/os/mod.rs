@@ -1,7 +1,6 @@
 //! Implementation of `gnt-os`.
 
 mod add;
-pub(super) mod digest_check;
 mod digests;
 mod download;
 mod meter;

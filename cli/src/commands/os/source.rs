@@ -2,13 +2,13 @@
 
 use std::{fs::File, io::Read};
 
-use muster_client::sums::Digest;
+use muster_client::{digest_check::DigestCheck, sums::Digest};
 use muster_core::ovf::Algorithm;
 use muster_proto::v1::UploadImageRequest;
 use percent_encoding::percent_decode_str;
 use tokio::sync::mpsc;
 
-use super::{digest_check::DigestCheck, download, upload};
+use super::{download, upload};
 
 /// A local path or a URL.
 #[derive(Debug, Clone)]

@@ -2,15 +2,12 @@
 
 use std::io::{self, Read};
 
-use muster_client::{Master, answer};
+use muster_client::{Master, answer, digest_check::DigestCheck};
 use muster_proto::v1::{self, FileChunk, FileEnd, UploadImageRequest, upload_image_request::Part};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{
-    digest_check::DigestCheck,
-    meter::{self, Meter},
-};
+use super::meter::{self, Meter};
 use crate::{exit::Failure, output::note};
 
 const CHUNKS_WAITING_MAX: usize = 4;

@@ -1,7 +1,7 @@
 //! The order of an import: plan it, try it with blank disks, upload the files, and submit the job.
 
-use muster_client::{Master, answer, require_release, suggestions};
-use muster_core::{disk_template::DiskTemplate, ovf::ImportRequest};
+use muster_client::{Master, answer, digest_check::DigestCheck, require_release};
+use muster_core::ovf::ImportRequest;
 use muster_proto::{convert::operation::ovf, v1};
 
 use super::{content::Content, package::Package, summary};
@@ -9,9 +9,9 @@ use crate::{
     args::{ConnectionFlags, OperationFlags, import::OvfImport},
     commands::{
         hardware,
-        instance::add::print_next_steps,
+        instance::add::{choose_template, print_next_steps},
         operation,
-        os::{digest_check::DigestCheck, upload},
+        os::upload,
     },
     exit::Failure,
     follow::follow,
@@ -64,15 +64,9 @@ pub(in crate::commands) async fn run(connection: &ConnectionFlags, given: OvfImp
 }
 
 async fn request(master: &Master, given: &OvfImport) -> Result<ImportRequest, Failure> {
-    let mut instance = hardware::new_instance(given.new.clone(), given.os.clone())?;
-    if given.new.disk_template.is_none() {
-        if instance.secondary.is_some() {
-            instance.template = DiskTemplate::Mirror;
-        } else if instance.pool.is_none() {
-            let cluster = answer(master.queries().get_cluster(v1::GetClusterRequest {})).await?;
-            instance.template = suggestions::default_template(&cluster);
-        }
-    }
+    let mut new = given.new.clone();
+    choose_template(master, &mut new).await?;
+    let instance = hardware::new_instance(new, given.os.clone())?;
     let (system, configuration) = (given.system.clone(), given.configuration.clone());
     let mut request = ImportRequest { system, configuration, keep_macs: given.keep_macs, ..instance.into() };
     for (source, network) in &given.map_network {

@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use muster_client::digest_check::DigestCheck;
 use muster_core::ovf::{DESCRIPTOR_BYTES_MAX, FileName, Manifest};
 use muster_host::{
     UserFile, error_chain,
@@ -21,7 +22,7 @@ use rustix::{
 };
 
 use super::content::Content;
-use crate::{commands::os::digest_check::DigestCheck, output::note};
+use crate::output::note;
 
 const COMPRESSIONS: [(&[u8], &str); 5] = [
     (b"\x1f\x8b", "gzip"),

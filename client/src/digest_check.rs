@@ -7,14 +7,15 @@ use sha1::Sha1;
 use sha2::{Sha256, Sha512, digest::DynDigest};
 
 /// The verification of a digest over the chunks of a file.
-pub(in crate::commands) struct DigestCheck {
+pub struct DigestCheck {
     name: &'static str,
     expected: String,
     hasher: Box<dyn DynDigest + Send>,
 }
 
 impl DigestCheck {
-    pub(in crate::commands) fn new(algorithm: Algorithm, hex: &str) -> Self {
+    /// Expects a digest in lower case.
+    pub fn new(algorithm: Algorithm, hex: &str) -> Self {
         let (name, hasher): (_, Box<dyn DynDigest + Send>) = match algorithm {
             Algorithm::Sha1 => ("SHA-1", Box::new(Sha1::default())),
             Algorithm::Sha256 => ("SHA-256", Box::new(Sha256::default())),
@@ -23,7 +24,11 @@ impl DigestCheck {
         DigestCheck { name, expected: hex.to_owned(), hasher }
     }
 
-    pub(in crate::commands) fn update(&mut self, chunk: &FileChunk) {
+    /// Adds the next chunk of the file.
+    ///
+    /// # Panics
+    /// If its run of zeros exceeds the address space.
+    pub fn update(&mut self, chunk: &FileChunk) {
         let zeros = usize::try_from(chunk.zeros).expect("the chunk was read into memory");
         for start in (0..zeros).step_by(BLOCK_BYTES) {
             self.hasher.update(&[0; BLOCK_BYTES][..BLOCK_BYTES.min(zeros - start)]);
@@ -31,7 +36,11 @@ impl DigestCheck {
         self.hasher.update(&chunk.data);
     }
 
-    pub(in crate::commands) fn finish(self) -> Result<(), String> {
+    /// Compares the digests.
+    ///
+    /// # Errors
+    /// With both digests, if they differ.
+    pub fn finish(self) -> Result<(), String> {
         let DigestCheck { name, expected, hasher } = self;
         let found = hex_of(&hasher.finalize());
         if expected == found {
