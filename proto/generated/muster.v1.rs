@@ -17552,6 +17552,9 @@ pub struct ClusterInfo {
     /// The certificates of the CAs by which clients know the master, PEM.
     #[prost(string, tag = "51")]
     pub ca_pem: ::prost::alloc::string::String,
+    /// The value for MUSTER_MASTER: the master address, or else the master candidates, each with this master's port.
+    #[prost(string, repeated, tag = "97")]
+    pub master_addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Every parameter, with the value that instances inherit.
     #[prost(message, repeated, tag = "60")]
     pub hv_params: ::prost::alloc::vec::Vec<Parameter>,

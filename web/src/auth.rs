@@ -16,8 +16,8 @@ use muster_host::{
 use muster_proto::{
     transport::{Forwarded, Role},
     v1::{
-        GetCallerRequest, GetCallerResponse, LoginRequest, LoginResponse, PasswordProof, ReportLoginRequest,
-        login_request::Proof,
+        CodeProof, GetCallerRequest, GetCallerResponse, LoginRequest, LoginResponse, PasswordProof,
+        ReportLoginRequest, login_request::Proof,
     },
 };
 use sha2::{Digest, Sha256};
@@ -130,6 +130,25 @@ impl Authenticator {
         }
         let this = self.clone();
         let check = async move { this.check_stored(from, proof).await };
+        Ok(Login::Cluster(Box::new(self.logins.throttled(from, check).await?)))
+    }
+
+    /// Checks the code with which the console's login continues.
+    pub(crate) async fn check_code(
+        self: &Arc<Self>,
+        from: IpAddr,
+        proof: CodeProof,
+    ) -> Result<Login, Refusal> {
+        let this = self.clone();
+        let check = async move {
+            let silent = |_| Status::deadline_exceeded("the master does not answer");
+            match timeout(LOGIN_TIMEOUT, this.prove(from, Proof::Code(proof))).await.map_err(silent)? {
+                Err(status) if status.code() == Code::Unauthenticated => {
+                    Err(Refusal::new(StatusCode::UNAUTHORIZED, status.message()))
+                }
+                answer => Ok(answer?),
+            }
+        };
         Ok(Login::Cluster(Box::new(self.logins.throttled(from, check).await?)))
     }
 

@@ -108,6 +108,13 @@ impl QueryService for Queries {
         info.ca_days = keys.days_left(wall_clock_ms()).unwrap_or(0);
         info.master_key = keys.trust().map(|trust| trust.master_key).unwrap_or_default();
         info.ca_pem = keys.certificate_pem().unwrap_or_default();
+        let shared = info.master_ip.as_ref().and_then(|text| text.split('/').next()?.parse().ok());
+        let candidates =
+            cluster.nodes.values().filter(|node| node.master_candidate).map(|node| node.primary_ip);
+        let hosts = shared.map_or_else(|| candidates.collect(), |ip| vec![ip]).into_iter();
+        info.master_addresses = hosts
+            .map(|ip| std::net::SocketAddr::new(ip, self.master.config.listen.port()).to_string())
+            .collect();
         info.watcher_paused_ms = self.term.watcher.paused_for().map(millis);
         info.recovery_suspended = self.term.recovery.is_suspended();
         info.roll = roll::info(&self.term.handle.view);

@@ -19,6 +19,7 @@ pub(super) fn cluster(whole: v1::ClusterInfo) -> v1::ClusterInfo {
         accel: whole.accel,
         nic: whole.nic,
         ca_pem: whole.ca_pem,
+        master_addresses: whole.master_addresses,
         hv_params: whole.hv_params,
         be_params: whole.be_params,
         nic_params: whole.nic_params,

@@ -1,8 +1,9 @@
 //! Converts the changes of a running guest's devices between protobuf and core types.
 
 use muster_core::{
-    calls::{Adjustment, HotplugChange, Medium},
+    calls::{Adjustment, HotplugChange},
     params::{DiskParams, Params},
+    spec::Medium,
 };
 
 use super::{WireError, fields, message::Field};

@@ -5,11 +5,14 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use http::{Response, StatusCode};
 use maud::html;
 use muster_client::ask;
-use muster_proto::v1::{GetLoginMethodsRequest, LogoutRequest, PasswordProof, ReportLoginRequest};
+use muster_proto::v1::{
+    CodeProof, GetLoginMethodsRequest, LoginChallenge, LogoutRequest, PasswordProof, ReportLoginRequest,
+};
 use tokio::time::timeout;
 
 use super::{
     request::address,
+    second_factor,
     sessions::{Sessions, cluster_cookie},
     ui::{plain, redirect},
 };
@@ -33,15 +36,44 @@ pub(super) async fn submit(
     from: IpAddr,
 ) -> Result<Response<Body>, Refusal> {
     let [name, password, wanted] = ["name", "password", "next"].map(|field| value_of(values, field));
-    let proof = PasswordProof { name: name.to_owned(), password: password.to_owned(), ..Default::default() };
-    let cookie = match auth.log_in(from, proof).await {
-        Ok(Login::File(stamp)) => sessions.begin(name, stamp)?,
-        Ok(Login::Cluster(session)) => cluster_cookie(&session),
-        Err(refusal) if refusal.status == StatusCode::UNAUTHORIZED => {
-            tracing::info!(user = name, "console login failed");
-            return Ok(page(auth, wanted, Some(&refusal)).await);
+    let (code, enrols) = (value_of(values, "code").trim(), !value_of(values, "enrols").is_empty());
+    let ticket = value_of(values, "ticket");
+    let checked = if ticket.is_empty() {
+        let (name, password, present_code) = (name.to_owned(), password.to_owned(), code.to_owned());
+        if enrols && auth.logins.is_in_file(&name)? {
+            return Err(Refusal::bad("only users that the cluster stores can have a second factor"));
         }
-        Err(refusal) => return Err(refusal),
+        auth.log_in(from, PasswordProof { name, password, accepts_challenge: true, enrols, present_code })
+            .await
+    } else {
+        auth.check_code(from, CodeProof { ticket: ticket.to_owned(), code: code.to_owned() }).await
+    };
+    let cookie = match checked {
+        Ok(Login::File(stamp)) => sessions.begin(name, stamp)?,
+        Ok(Login::Cluster(session)) => match &session.challenge {
+            Some(challenge) => return Ok(second_factor::code_page(challenge, name, wanted, None)),
+            None if session.recovery_codes.is_empty() => cluster_cookie(&session),
+            None => {
+                return Ok(second_factor::recovery_page(
+                    &session.recovery_codes,
+                    next(wanted),
+                    &cluster_cookie(&session),
+                ));
+            }
+        },
+        Err(refusal) if refusal.status.is_server_error() => return Err(refusal),
+        Err(refusal) => {
+            tracing::info!(user = name, "console login failed");
+            let [new_key, new_url] = ["new_key", "new_url"].map(|field| value_of(values, field).to_owned());
+            let challenge = LoginChallenge { ticket: ticket.to_owned(), new_key, new_url };
+            return Ok(match refusal.status {
+                StatusCode::UNAUTHORIZED if !ticket.is_empty() => {
+                    second_factor::code_page(&challenge, name, wanted, Some(&refusal))
+                }
+                _ if enrols => second_factor::enrolment_page(Some(&refusal)),
+                _ => page(auth, wanted, Some(&refusal)).await,
+            });
+        }
     };
     tracing::info!(user = name, "logged in to the console");
     Ok(redirect(next(wanted), Some(&cookie)))

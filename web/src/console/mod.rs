@@ -27,6 +27,7 @@ mod request;
 mod rights;
 mod router;
 mod routes;
+mod second_factor;
 mod sessions;
 mod sso;
 mod ui;

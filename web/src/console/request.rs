@@ -99,6 +99,17 @@ impl PageRequest {
         self.text(name).map(|value| amounts::size(&value).map_err(wrong)).transpose()
     }
 
+    /// Returns the form's name for a new image. A member of one project need not type that project and the dot.
+    pub(crate) fn image_name(&self) -> String {
+        let name = self.value("name");
+        match Vec::from_iter(self.roles().operated())[..] {
+            [project] if self.roles().is_restricted() && !name.starts_with(&format!("{project}.")) => {
+                format!("{project}.{name}")
+            }
+            _ => name.to_owned(),
+        }
+    }
+
     pub(crate) fn may_change(&self) -> bool {
         self.role >= Role::Operator
     }

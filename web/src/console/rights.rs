@@ -18,6 +18,8 @@ use crate::{
 pub(crate) struct Roles {
     pub(crate) cluster: Role,
     pub(crate) projects: BTreeMap<String, Role>,
+    /// The projects whose members the user manages.
+    pub(crate) administered: Vec<String>,
     /// The subject of a confined user, who also sees own jobs outside any project.
     subject: Option<(String, String)>,
     /// Equal for users who see the same objects; empty for the whole cluster.
@@ -30,7 +32,13 @@ pub(crate) fn role_named(name: &str) -> Option<Role> {
 
 impl Roles {
     pub(crate) fn on_cluster(cluster: Role) -> Self {
-        Self { cluster, projects: BTreeMap::new(), subject: None, view: String::new() }
+        Self {
+            cluster,
+            projects: BTreeMap::new(),
+            administered: Vec::new(),
+            subject: None,
+            view: String::new(),
+        }
     }
 
     pub(crate) fn is_confined(&self) -> bool {
@@ -62,6 +70,7 @@ impl Roles {
         let projects = match higher[..] {
             [] if self.is_confined() => "no role".to_owned(),
             [] => return self.cluster.to_string(),
+            [(project, _)] if self.administered.contains(project) => format!("admin in {project}"),
             [(project, role)] => format!("{role} in {project}"),
             _ => format!("{} projects", higher.len()),
         };
@@ -97,6 +106,7 @@ impl From<GetCallerResponse> for Rights {
         let mut roles = Roles::on_cluster(role_named(&response.cluster_role).unwrap_or(Role::None));
         let projects = response.project_roles.into_iter();
         roles.projects = projects.filter_map(|(name, role)| Some((name, role_named(&role)?))).collect();
+        roles.administered = response.administered_projects;
         if roles.is_confined() {
             roles.subject = Some((caller.kind.clone(), caller.name.clone()));
             roles.view = format!("confined:{}", response.view);

@@ -15,10 +15,10 @@ use super::{
     guest::{Device, Guests},
     live::{self, Live},
     login::{self, value_of},
-    pages::{Pages, help},
+    pages::{Pages, audit, help},
     request::{Values, address},
     rights::{Rights, Roles},
-    routes,
+    routes, second_factor,
     sessions::{Sessions, is_from_elsewhere, is_from_here},
     sso,
     ui::{document, plain, redirect},
@@ -136,25 +136,36 @@ impl Console {
             return Err(Refusal::not_found());
         }
         let is_sent = head.method == Method::POST;
-        if is_sent && path == ["upload-image"] {
-            return Box::pin(self.upload(head, body, from)).await;
+        if is_sent && (path == ["upload-image"] || path == ["import-ova"]) {
+            return Box::pin(self.upload(head, &path, body, from)).await;
         }
         let values = if is_sent { form(body).await? } else { query(head.uri.query().unwrap_or_default())? };
         match (is_sent, &path[..]) {
             (true, ["login"]) => login::submit(&self.auth, &self.sessions, &values, from).await,
+            (false, ["second-factor"]) => Ok(second_factor::enrolment_page(None)),
             (false, ["sso"]) => sso::begin(&self.auth, &head.headers, &values, from).await,
             (false, ["sso", "callback"]) => sso::finish(&self.auth, &head.headers, &values, from).await,
             (_, path) => self.with_session(head, path, values, from).await,
         }
     }
 
-    /// Takes an image, whose form values are in the URL because the body is the file.
-    async fn upload(&self, head: &Parts, body: Incoming, from: IpAddr) -> Result<Response<Body>, Refusal> {
+    /// Takes an image or a part of an OVA. The form values are in the URL, because the body is the file.
+    async fn upload(
+        &self,
+        head: &Parts,
+        path: &[&str],
+        body: Incoming,
+        from: IpAddr,
+    ) -> Result<Response<Body>, Refusal> {
         let credential = self.sessions.person(&head.headers, &self.auth.logins)?;
         let credential = credential.ok_or_else(|| Refusal::new(StatusCode::UNAUTHORIZED, "not logged in"))?;
         let values = query(head.uri.query().unwrap_or_default())?;
         let visit = self.pages.request(&User { credential, address: from }, values).await?;
-        actions::upload(&visit, head, body).await
+        if path == ["import-ova"] {
+            Box::pin(actions::ova::import(&visit, head, body)).await
+        } else {
+            actions::upload(&visit, head, body).await
+        }
     }
 
     /// Answers for the user of the cookie, or asks for a login.
@@ -252,7 +263,7 @@ impl Console {
             (true, ["instances", name, _], Some(Device::Serial)) => {
                 self.guests.emulated.type_in(&visit, name).await
             }
-            (true, ..) => Box::pin(actions::submit(&visit, path)).await,
+            (true, ..) => Box::pin(actions::submit(&visit, &self.auth, path)).await,
             (false, ["instances", name, _], Some(device)) => {
                 self.guests.page(&visit, name, device, asked).await
             }
@@ -266,6 +277,7 @@ impl Console {
                 };
                 self.guests.socket(head, &visit, name, device, is_allowed)
             }
+            (false, ["audit.csv"], _) => Box::pin(audit::download(&visit)).await,
             (false, ..) => Ok(document(&visit, &self.pages.render(&visit, path).await?, asked)),
         }
     }

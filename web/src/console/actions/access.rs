@@ -6,14 +6,18 @@ use muster_proto::v1::{self, operation::Operation};
 use super::{
     action::{Action, Scope},
     forms::{Field, Kind, Suggest, optional, required, row},
-    secrets::{PASSWORD, PASSWORD_HASH, REPEATED, TOKEN_DIGEST},
+    secrets::{PASSWORD, PASSWORD_HASH, PRESENT_PASSWORD, REPEATED, TOKEN_DIGEST},
 };
-use crate::{answer::Refusal, console::ui::Tab};
+use crate::{
+    answer::Refusal,
+    console::{request::PageRequest, ui::Tab},
+};
 
 pub(crate) const ALL: &[&Action] = &[
     &ADD_USER,
     &EDIT_USER,
     &SET_PASSWORD,
+    &SET_POLICY,
     &REMOVE_USER,
     &ADD_GRANT,
     &REMOVE_GRANT,
@@ -25,6 +29,12 @@ const DAY_MS: u64 = 24 * 3600 * 1000;
 const USER: Field = required("user", "User", "", Kind::Fixed);
 const GROUPS_HINT: &str = "Separated by spaces";
 
+/// Puts the form's project and a dot before a name that lacks them.
+fn in_project(form: &PageRequest, name: &str) -> String {
+    let prefix = form.text("project").map(|project| project + ".").unwrap_or_default();
+    format!("{prefix}{}", name.strip_prefix(&prefix).unwrap_or(name))
+}
+
 pub(crate) const ADD_USER: Action = Action {
     scope: Scope::Cluster(Tab::ACCESS),
     name: "new-user",
@@ -35,11 +45,18 @@ pub(crate) const ADD_USER: Action = Action {
     fields: &[
         required("name", "Name", "", Kind::Text),
         row(&[PASSWORD, REPEATED]),
-        optional("groups", "Groups", GROUPS_HINT, Kind::Text),
+        optional(
+            "project",
+            "Project",
+            "Its admins manage the user, whose name becomes PROJECT.NAME",
+            Kind::Project,
+        ),
+        optional("groups", "Groups", GROUPS_HINT, Kind::Text).privileged(),
     ],
     operation: |_, form| {
         Ok(Operation::UserAdd(v1::UserAdd {
-            name: form.value("name").to_owned(),
+            name: in_project(form, form.value("name")),
+            project: form.text("project"),
             password_hash: form.text(PASSWORD_HASH),
             groups: form.words("groups"),
             ..Default::default()
@@ -59,7 +76,26 @@ pub(crate) const EDIT_USER: Action = Action {
         row(&[
             optional("add_groups", "Groups to join", GROUPS_HINT, Kind::Text),
             optional("remove_groups", "Groups to leave", GROUPS_HINT, Kind::Text),
-        ]),
+        ])
+        .privileged(),
+        optional(
+            "second_factor",
+            "Second factor",
+            "",
+            Kind::Choice(&[
+                ("", "unchanged"),
+                ("required", "required"),
+                ("optional", "optional"),
+                ("default", "as for the cluster"),
+            ]),
+        )
+        .privileged(),
+        optional(
+            "reset_second_factor",
+            "Reset the second factor",
+            "For a lost authenticator. Ends the user's sessions.",
+            Kind::Switch,
+        ),
         optional(
             "status",
             "Status",
@@ -74,7 +110,8 @@ pub(crate) const EDIT_USER: Action = Action {
             add_groups: form.words("add_groups"),
             remove_groups: form.words("remove_groups"),
             disabled: form.text("status").map(|status| status != "enabled"),
-            ..Default::default()
+            second_factor: form.text("second_factor"),
+            reset_second_factor: form.switch("reset_second_factor"),
         }))
     },
 };
@@ -86,7 +123,11 @@ pub(crate) const SET_PASSWORD: Action = Action {
     about: "Ends all sessions of the user. Tokens stay valid.",
     is_harsh: false,
     row: &ops::UserModify::ROW,
-    fields: &[USER, row(&[Field { is_required: true, ..PASSWORD }, Field { is_required: true, ..REPEATED }])],
+    fields: &[
+        USER,
+        PRESENT_PASSWORD,
+        row(&[Field { is_required: true, ..PASSWORD }, Field { is_required: true, ..REPEATED }]),
+    ],
     operation: |_, form| {
         Ok(Operation::UserModify(v1::UserModify {
             name: form.value("user").to_owned(),
@@ -96,11 +137,31 @@ pub(crate) const SET_PASSWORD: Action = Action {
     },
 };
 
+pub(crate) const SET_POLICY: Action = Action {
+    scope: Scope::Cluster(Tab::ACCESS),
+    name: "login-policy",
+    title: "Set login policy",
+    about: "A user who needs a second factor sets it up at the next login. Tokens need none.",
+    is_harsh: false,
+    row: &ops::LoginPolicySet::ROW,
+    fields: &[optional(
+        "second_factor",
+        "Second factor",
+        "",
+        Kind::Choice(&[("required", "required"), ("optional", "optional")]),
+    )],
+    operation: |_, form| {
+        Ok(Operation::LoginPolicySet(v1::LoginPolicySet {
+            requires_second_factor: form.value("second_factor") != "optional",
+        }))
+    },
+};
+
 pub(crate) const REMOVE_USER: Action = Action {
     scope: Scope::Cluster(Tab::ACCESS),
     name: "remove-user",
     title: "Remove user",
-    about: "Also removes the user's tokens and grants, and ends open sessions and consoles.",
+    about: "Also removes the user's tokens and grants, ends open sessions and consoles, and cancels waiting jobs.",
     is_harsh: true,
     row: &ops::UserRemove::ROW,
     fields: &[USER],
@@ -116,7 +177,8 @@ pub(crate) const ADD_GRANT: Action = Action {
     row: &ops::GrantAdd::ROW,
     fields: &[
         row(&[
-            optional("type", "For", "", Kind::Choice(&[("user", "a user"), ("group", "a group")])),
+            optional("type", "For", "", Kind::Choice(&[("user", "a user"), ("group", "a group")]))
+                .privileged(),
             required("subject", "Name", "Such as alice, or oidc:developers for single sign-on", Kind::Text),
         ]),
         row(&[
@@ -129,8 +191,8 @@ pub(crate) const ADD_GRANT: Action = Action {
             optional(
                 "project",
                 "Project",
-                "Leave empty for the whole cluster",
-                Kind::Name(Suggest::Projects),
+                "Without one, the role applies to the whole cluster",
+                Kind::Project,
             ),
         ]),
     ],

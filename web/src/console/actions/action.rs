@@ -1,11 +1,11 @@
 //! The description of an action, and its buttons.
 
 use maud::{Markup, html};
-use muster_core::ops::{RequiredRole, Row};
+use muster_core::ops::{Operation as _, OsCapture, OsRemove, RequiredRole, Row};
 use muster_proto::{transport::Role, v1::operation::Operation};
 
 use super::{
-    access::{ADD_TOKEN, EDIT_USER},
+    access::{ADD_TOKEN, EDIT_USER, SET_POLICY},
     forms::{Field, Kind},
 };
 use crate::{
@@ -34,7 +34,7 @@ pub(crate) struct Action {
     /// Its effect.
     pub(super) about: &'static str,
     /// Whether it stops guests or deletes something.
-    pub(super) is_harsh: bool,
+    pub(crate) is_harsh: bool,
     pub(super) row: &'static Row,
     pub(super) fields: &'static [Field],
     /// Builds the operation from the object's name and the form.
@@ -43,13 +43,25 @@ pub(crate) struct Action {
 
 impl Action {
     pub(crate) fn is_permitted(&self, visit: &PageRequest) -> bool {
+        let manages_members = visit.role.is_admin() || !visit.roles().administered.is_empty();
         match self.row.required_role {
             RequiredRole::Team(_) => visit.may_change(),
             // Groups and the status are not the user's own to change.
             RequiredRole::Owner => {
-                visit.role.is_admin() || visit.data.rights.is_stored && self.name != EDIT_USER.name
+                manages_members || visit.data.rights.is_stored && self.name != EDIT_USER.name
             }
             RequiredRole::Operator => visit.roles().cluster >= Role::Operator,
+            // Pages offer these only where the project may have its own images.
+            RequiredRole::Admin
+                if [&OsCapture::ROW, &OsRemove::ROW].contains(&self.row) && visit.roles().is_restricted() =>
+            {
+                visit.may_change()
+            }
+            RequiredRole::Admin
+                if self.scope == Scope::Cluster(Tab::ACCESS) && self.name != SET_POLICY.name =>
+            {
+                manages_members
+            }
             RequiredRole::Admin => visit.role.is_admin(),
             RequiredRole::Local => false,
         }

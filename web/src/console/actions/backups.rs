@@ -1,4 +1,4 @@
-//! The actions on snapshots, clones, backups and backup schedules.
+//! The actions on snapshots, clones and backups.
 
 use muster_core::ops::{self, Operation as _};
 use muster_proto::v1::{self, operation::Operation};
@@ -6,7 +6,7 @@ use muster_proto::v1::{self, operation::Operation};
 use super::{
     action::{Action, Scope},
     creation::{PRIMARY, TEMPLATE},
-    forms::{CONFIRM, Field, Kind, Suggest, optional, required},
+    forms::{CONFIRM, Field, Kind, Placeholders, Suggest, optional, required},
 };
 use crate::{
     answer::Refusal,
@@ -23,36 +23,32 @@ pub(crate) const ALL: &[&Action] = &[
     &VERIFY,
     &DRILL,
     &REMOVE,
-    &ADD_SCHEDULE,
-    &EDIT_SCHEDULE,
-    &REMOVE_SCHEDULE,
+    &RESTORE_IN_PLACE,
 ];
 
 const SAVED: Field = required("name", "Snapshot", "", Kind::Fixed);
-const STORE: Field = required("node", "Node that stores the backups", "", Kind::Name(Suggest::Nodes));
+const STORE: Field = optional("node", "Node that stores the backups", "", Kind::Name(Suggest::Nodes));
 const STORED_ON: Field = required("node", "Stored on", "", Kind::Fixed);
 const GENERATION: Field = optional("generation", "Generation", "", Kind::Fixed);
-const SCHEDULE: Field = required("name", "Schedule", "", Kind::Fixed);
-const AT: Field = optional("at", "Time", "By default 02:00", Kind::Text);
-const ZONE: Field = optional("time_zone", "Time zone", "Such as Europe/Berlin; by default UTC", Kind::Text);
-const INSTANCES: Field = optional("instances", "Instances", "Separated by spaces", Kind::Text);
-const TAGS: Field =
-    optional("tags", "Tags", "Also backs up every instance that has one of these", Kind::Text);
-const DAILY: Field = optional("keep_daily", "Daily backups to keep", "By default 7", Kind::Text);
-const WEEKLY: Field = optional("keep_weekly", "Weekly backups to keep", "By default 4", Kind::Text);
+const BACKUP: Field = required("export", "Backup", "", Kind::Hidden);
+const REMOTE: Field = optional("remote", "Remote", "", Kind::Fixed);
 
-fn schedule(form: &PageRequest) -> Result<v1::ScheduleSettings, Refusal> {
-    let list = |name| form.has(name).then(|| v1::TextList { items: form.words(name) });
-    Ok(v1::ScheduleSettings {
-        node: form.text("node"),
-        at: form.text("at"),
-        time_zone: form.text("time_zone"),
-        instances: list("instances"),
-        tags: list("tags"),
-        keep_daily: form.number("keep_daily")?,
-        keep_weekly: form.number("keep_weekly")?,
-        ..Default::default()
-    })
+/// Returns the node for an instance's backup: the one that has the last, or else one that does not run the instance.
+pub(super) async fn defaults(form: &PageRequest, instance: &str) -> Result<Placeholders, Refusal> {
+    let (data, instance) = (&form.data, form.data.instance(instance).await?);
+    let nodes = data.project(&instance.project).await.map(|it| it.nodes).unwrap_or_default();
+    let last = data
+        .backups(Some(&instance.name))
+        .await?
+        .into_iter()
+        .map(|it| it.node)
+        .find(|node| nodes.contains(node));
+    let node = last.or(nodes.into_iter().find(|node| *node != instance.primary)).unwrap_or(instance.primary);
+    Ok(Placeholders::from([("node".to_owned(), node)]))
+}
+
+fn chosen_backup(form: &PageRequest) -> Option<v1::BackupChoice> {
+    Some(v1::BackupChoice { id: form.text("export"), remote: form.text("remote"), ..Default::default() })
 }
 
 pub(crate) const SNAPSHOT: Action = Action {
@@ -100,7 +96,8 @@ pub(crate) const ROLL_BACK: Action = Action {
     scope: Scope::Object(Tab::INSTANCES),
     name: "rollback",
     title: "Roll back",
-    about: "Restores the disks and the configuration. Everything written since the snapshot is lost.",
+    about: "Restores the disks and the configuration. Everything written since the snapshot is lost. A running \
+            guest is shut down, and started again.",
     is_harsh: true,
     row: &ops::SnapshotRollback::ROW,
     fields: &[SAVED, CONFIRM],
@@ -131,15 +128,22 @@ pub(crate) const BACK_UP: Action = Action {
     scope: Scope::Object(Tab::INSTANCES),
     name: "backup",
     title: "Back up",
-    about: "Adds a generation with the changes since the last one on that node. A guest keeps running.",
+    about: "Adds a backup, which stores the changes since the last one on that node. A guest keeps running.",
     is_harsh: false,
     row: &ops::BackupExport::ROW,
-    fields: &[STORE],
+    fields: &[
+        STORE,
+        optional("remote", "Remote", "Optional: also uploads the backup", Kind::Name(Suggest::Remotes)),
+    ],
     operation: |instance, form| {
+        if !form.switch("node") {
+            return Err(Refusal::bad("name the node that stores the backups"));
+        }
         Ok(Operation::BackupExport(v1::BackupExport {
             instance,
             node: form.value("node").to_owned(),
             incremental: true,
+            remote: form.text("remote"),
             no_shutdown: true,
             ..Default::default()
         }))
@@ -149,14 +153,15 @@ pub(crate) const BACK_UP: Action = Action {
 pub(crate) const RESTORE: Action = Action {
     scope: Scope::Object(Tab::BACKUPS),
     name: "restore",
-    title: "Restore",
+    title: "Restore as new",
     about: "Creates a new, stopped instance from the backup. To get the same name and addresses, remove \
             the original first.",
     is_harsh: false,
     row: &ops::InstanceAdd::ROW,
     fields: &[
-        required("export", "Backup", "", Kind::Hidden),
+        BACKUP,
         optional("project", "Project", "", Kind::Hidden),
+        REMOTE,
         STORED_ON,
         GENERATION,
         required("name", "Name of the new instance", "", Kind::Text),
@@ -167,6 +172,7 @@ pub(crate) const RESTORE: Action = Action {
         let source = v1::ImportSource {
             node: form.value("node").to_owned(),
             export: form.value("export").to_owned(),
+            remote: form.text("remote"),
             ..Default::default()
         };
         Ok(Operation::InstanceAdd(v1::InstanceAdd {
@@ -176,6 +182,25 @@ pub(crate) const RESTORE: Action = Action {
             pool: form.text("pool"),
             source: Some(source),
             no_start: true,
+            ..Default::default()
+        }))
+    },
+};
+
+pub(crate) const RESTORE_IN_PLACE: Action = Action {
+    scope: Scope::Object(Tab::INSTANCES),
+    name: "restore",
+    title: "Restore in place",
+    about: "Replaces the disks with those of the backup. Everything written since is lost. A running guest is shut down, \
+            and started again.",
+    is_harsh: true,
+    row: &ops::InstanceRestore::ROW,
+    fields: &[BACKUP, REMOTE, GENERATION, CONFIRM],
+    operation: |instance, form| {
+        form.confirmed(&instance)?;
+        Ok(Operation::InstanceRestore(v1::InstanceRestore {
+            instance,
+            backup: chosen_backup(form),
             ..Default::default()
         }))
     },
@@ -205,9 +230,9 @@ pub(crate) const DRILL: Action = Action {
     about: "Boots the backup in a temporary instance without a network, and removes that again.",
     is_harsh: false,
     row: &ops::BackupDrill::ROW,
-    fields: &[required("export", "Backup", "", Kind::Hidden), STORED_ON, GENERATION],
+    fields: &[BACKUP, STORED_ON, GENERATION],
     operation: |instance, form| {
-        let backup = Some(v1::BackupChoice { id: form.text("export"), ..Default::default() });
+        let backup = chosen_backup(form);
         Ok(Operation::BackupDrill(v1::BackupDrill { instance, backup, ..Default::default() }))
     },
 };
@@ -216,7 +241,7 @@ pub(crate) const REMOVE: Action = Action {
     scope: Scope::Object(Tab::BACKUPS),
     name: "remove",
     title: "Remove backup",
-    about: "Permanently deletes this backup. Other generations stay complete.",
+    about: "Permanently deletes this backup. Other backups stay complete.",
     is_harsh: true,
     row: &ops::BackupRemove::ROW,
     fields: &[optional("export", "Backup", "", Kind::Hidden), STORED_ON, GENERATION],
@@ -228,50 +253,5 @@ pub(crate) const REMOVE: Action = Action {
             all: false,
             uuid: form.text("export"),
         }))
-    },
-};
-
-pub(crate) const ADD_SCHEDULE: Action = Action {
-    scope: Scope::Cluster(Tab::BACKUPS),
-    name: "new-schedule",
-    title: "Add schedule",
-    about: "Backs up instances once a day, while they run.",
-    is_harsh: false,
-    row: &ops::ScheduleAdd::ROW,
-    fields: &[required("name", "Name", "", Kind::Text), STORE, AT, ZONE, INSTANCES, TAGS, DAILY, WEEKLY],
-    operation: |_, form| {
-        Ok(Operation::ScheduleAdd(v1::ScheduleAdd {
-            name: form.value("name").to_owned(),
-            settings: Some(schedule(form)?),
-        }))
-    },
-};
-
-pub(crate) const EDIT_SCHEDULE: Action = Action {
-    scope: Scope::Cluster(Tab::BACKUPS),
-    name: "edit-schedule",
-    title: "Edit schedule",
-    about: "If you keep fewer backups, the next run deletes the others.",
-    is_harsh: false,
-    row: &ops::ScheduleModify::ROW,
-    fields: &[SCHEDULE, STORE, AT, ZONE, INSTANCES, TAGS, DAILY, WEEKLY],
-    operation: |_, form| {
-        Ok(Operation::ScheduleModify(v1::ScheduleModify {
-            name: form.value("name").to_owned(),
-            settings: Some(schedule(form)?),
-        }))
-    },
-};
-
-pub(crate) const REMOVE_SCHEDULE: Action = Action {
-    scope: Scope::Cluster(Tab::BACKUPS),
-    name: "remove-schedule",
-    title: "Remove schedule",
-    about: "No further backups are taken. Existing ones stay.",
-    is_harsh: true,
-    row: &ops::ScheduleRemove::ROW,
-    fields: &[SCHEDULE],
-    operation: |_, form| {
-        Ok(Operation::ScheduleRemove(v1::ScheduleRemove { name: form.value("name").to_owned() }))
     },
 };

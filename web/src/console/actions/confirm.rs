@@ -9,8 +9,8 @@ use super::{
     access,
     action::{Action, Scope},
     backups, creation, devices, explain,
-    forms::{FENCED, Field, Kind, Placeholders, optional, suggestions},
-    instances, networks, nodes, projects, storage,
+    forms::{Field, Kind, Placeholders, optional, suggestions},
+    guest_setup, instances, networks, nodes, projects, remotes, schedules, storage,
     subject::Subject,
 };
 use crate::{
@@ -25,7 +25,10 @@ use crate::{
 /// Instances in one selection: a page of the list.
 pub(crate) const SELECTION_MAX: usize = 100;
 
-const ACTIONS: [&[&Action]; 9] = [
+const ACTIONS: [&[&Action]; 12] = [
+    guest_setup::ALL,
+    schedules::ALL,
+    remotes::ALL,
     instances::ALL,
     devices::ALL,
     &[&creation::CREATE],
@@ -80,7 +83,13 @@ impl Confirmation {
         };
         let action = *action.ok_or_else(Refusal::not_found)?;
         let creates = action.row == creation::CREATE.row;
-        let defaults = if creates { creation::defaults(visit).await? } else { Placeholders::new() };
+        let defaults = match &target {
+            _ if creates => creation::defaults(visit).await?,
+            Target::One(instance) if action.row == backups::BACK_UP.row => {
+                backups::defaults(visit, instance).await?
+            }
+            Target::One(_) | Target::Selection(_) => Placeholders::new(),
+        };
         Ok(Self { action, target, defaults })
     }
 
@@ -154,7 +163,7 @@ impl Confirmation {
         Ok((boxes, found.iter().find(|it| is_ticked(it)).map(|it| it.name.clone())))
     }
 
-    pub(super) async fn page(&self, visit: &PageRequest, wrong: Option<&str>) -> Result<Page, Refusal> {
+    pub(super) async fn page(&self, visit: &PageRequest, wrong: Option<Markup>) -> Result<Page, Refusal> {
         let Action { scope, title, about, fields, is_harsh, .. } = *self.action;
         // A reader of the cluster may open any form, for its preview of the hooks.
         if visit.roles().is_confined() && !self.action.is_permitted(visit) {
@@ -187,12 +196,12 @@ impl Confirmation {
         let content = html! {
             h1 { @if is_question { "Hook scripts for " } (heading) }
             p { (about) }
-            @if let Some(wrong) = wrong { (error(wrong)) }
+            @if let Some(wrong) = wrong { (wrong) }
             form .card method=(if is_question { "get" } else { "post" }) action=(self.address()) data-check[has_preview] {
                 input type="hidden" name="form" value=(secret()?);
                 @if let Some(device) = &subject.device { b { (device) } }
                 (boxes)
-                @for field in fields.iter().filter(|it| it.name != FENCED.name || subject.is_offline) { (field.render(visit, &subject.placeholders)) }
+                @for field in fields.iter().filter(|it| subject.has_use_for(it, visit)) { (field.render(visit, &subject.placeholders)) }
                 label { "Reason" input name="reason" value=(visit.value("reason")) maxlength="1024"; small { "Stored with the job and passed to hook scripts" } }
                 (preview)
                 (self.action.admin_note(visit))

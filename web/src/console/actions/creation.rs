@@ -1,11 +1,13 @@
 //! The form that creates an instance. It needs a name and an image; the cluster supplies the rest.
 
+use std::collections::BTreeSet;
+
 use muster_client::suggestions::{default_sizes, default_template, image_mib};
 use muster_core::{
     cloud_init::SshKey,
     disk_template::DiskTemplate,
     ops::{self, Operation as _},
-    params::{BeParams, HvParams, NicParams},
+    params::{BeParams, HvParams, NicMode, NicParams},
     storage::KINDS,
 };
 use muster_proto::{
@@ -28,7 +30,7 @@ pub(super) const TEMPLATE: Field = optional(
     "template",
     "Storage",
     "",
-    Kind::Choice(&[
+    Kind::Storage(&[
         ("", "automatic"),
         ("mirror", "mirrored on two nodes: survives the loss of one"),
         ("file", "on one node"),
@@ -42,6 +44,7 @@ pub(super) const TEMPLATE: Field = optional(
 pub(super) const PRIMARY: Field =
     optional("primary", "Node", "Leave empty for the best node that has room", Kind::Name(Suggest::Nodes))
         .privileged();
+const FIRST_SSH_PORT: u16 = 2222;
 const PLACEMENT: &[Field] = &[
     TEMPLATE,
     optional("pool", "Pool", "Leave empty for the default pool of that storage", Kind::Name(Suggest::Pools)),
@@ -91,13 +94,13 @@ pub(crate) const CREATE: Action = Action {
             optional(
                 "network",
                 "Network",
-                "Leave empty for the default connection",
+                "With \"none\", the NIC parameters set the connection",
                 Kind::Name(Suggest::Networks),
             ),
             optional(
                 "ip",
                 "IP address",
-                "Optional; \"pool\" for the network's first free address",
+                "\"pool\" for the network's first free address, or \"none\"",
                 Kind::Text,
             ),
         ]),
@@ -134,6 +137,7 @@ pub(super) async fn defaults(form: &PageRequest) -> Result<Placeholders, Refusal
         .filter(|(.., applies)| *applies)
         .map(|(name, value, _)| (name.to_owned(), value))
         .chain(project_pool.map(|pool| ("pool".to_owned(), pool)))
+        .chain(connection(form).await?.into_iter().map(|(name, value)| (name.to_owned(), value)))
         .collect())
 }
 
@@ -142,9 +146,13 @@ async fn project_pool(form: &PageRequest) -> Option<String> {
     if form.switch("template") || form.switch("secondary") {
         return None;
     }
+    project(form).await?.pools.filter(|pools| !pools.all)?.names.into_iter().next()
+}
+
+/// Returns the project that the form names, or a member's first one.
+async fn project(form: &PageRequest) -> Option<v1::ProjectInfo> {
     let own = form.roles().operated().next().filter(|_| form.roles().is_restricted());
-    let project = form.text("project").or(own.map(str::to_owned))?;
-    form.data.project(&project).await.ok()?.pools.filter(|pools| !pools.all)?.names.into_iter().next()
+    form.data.project(&form.text("project").or(own.map(str::to_owned))?).await.ok()
 }
 
 async fn template_of_pool(form: &PageRequest, name: &str) -> Option<DiskTemplate> {
@@ -153,21 +161,47 @@ async fn template_of_pool(form: &PageRequest, name: &str) -> Option<DiskTemplate
     KINDS.iter().find(|kind| kind.name == pool.kind).map(|kind| kind.template)
 }
 
-/// Returns the cloud-init settings for the SSH keys that were entered, if any.
-fn cloud_init(form: &PageRequest) -> Result<Option<v1::CloudInitChange>, Refusal> {
-    let lines = form
-        .value("ssh_key")
-        .lines()
-        .map(str::trim)
-        .filter(|line| !line.is_empty() && !line.starts_with('#'));
+/// Parses the public keys on the lines of a text.
+pub(super) fn ssh_keys(text: &str) -> Result<v1::TextList, Refusal> {
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let items: Result<Vec<String>, _> = lines.map(|line| SshKey::parse(line).map(Into::into)).collect();
-    let items = items.map_err(|why| Refusal::bad(why.to_string()))?;
-    Ok((!items.is_empty())
-        .then(|| v1::CloudInitChange { ssh_keys: Some(v1::TextList { items }), ..Default::default() }))
+    Ok(v1::TextList { items: items.map_err(|why| Refusal::bad(why.to_string()))? })
+}
+
+/// Returns the values that make a new guest reachable: a network with an address, or else a forwarded SSH port.
+async fn connection(form: &PageRequest) -> Result<Vec<(&'static str, String)>, Refusal> {
+    let pool = ("ip", "pool".to_owned());
+    if form.value("network") == "none" || form.switch("nic.mode") || form.switch("nic.link") {
+        return Ok(Vec::new());
+    }
+    if form.switch("network") {
+        return Ok(vec![pool]);
+    }
+    let (data, is_restricted) = (&form.data, form.roles().is_restricted());
+    if !is_restricted && resolved::<NicParams>(&data.cluster.nic_params).mode != NicMode::User {
+        return Ok(Vec::new());
+    }
+    let mut networks = data.networks().await?;
+    networks.retain(|it| !it.groups.is_empty());
+    if let Some(allowed) = project(form).await.and_then(|it| it.networks).filter(|it| !it.all) {
+        networks.retain(|it| allowed.names.contains(&it.name));
+    }
+    // A member has no other way in. An admin chooses among several networks.
+    if let Some(network) = networks.first().filter(|_| is_restricted || networks.len() == 1) {
+        return Ok(vec![("network", network.name.clone()), pool]);
+    }
+    if is_restricted || !form.switch("ssh_key") && data.cluster.ssh_keys.is_empty() {
+        return Ok(Vec::new());
+    }
+    let nics = data.whole_instances().await?.into_iter().flat_map(|it| it.nics);
+    let taken =
+        BTreeSet::from_iter(nics.filter_map(|nic| Some(resolved::<NicParams>(&nic.params).ssh_port?.0)));
+    let free = (FIRST_SSH_PORT..).take(taken.len() + 1).find(|port| !taken.contains(&(*port).into()));
+    Ok(Vec::from_iter(free.map(|port| ("nic.ssh_port", port.to_string()))))
 }
 
 fn creation(form: &PageRequest) -> Result<v1::InstanceAdd, Refusal> {
-    let values = form.parameters::<NicParams>(&NIC)?;
+    let (values, keys) = (form.parameters::<NicParams>(&NIC)?, ssh_keys(form.value("ssh_key"))?);
     let (memory, vcpus) = (form.size("memory")?, form.number("vcpus")?);
     // In the request, zero would select the default.
     if memory == Some(0) || vcpus == Some(0) {
@@ -184,19 +218,20 @@ fn creation(form: &PageRequest) -> Result<v1::InstanceAdd, Refusal> {
         os: form.value("os").to_owned(),
         project: form.text("project"),
         secondary: form.text("secondary"),
-        network: form.text("network"),
+        network: form.text("network").filter(|it| it != "none"),
         pool: form.text("pool"),
         disk_template: form.value("template").to_owned(),
         disk_size_mib: form.size("disk")?.unwrap_or_default(),
         memory_mib: memory.unwrap_or_default(),
         vcpus: vcpus.unwrap_or_default(),
-        ip: form.text("ip"),
+        ip: form.text("ip").filter(|it| it != "none"),
         tags: form.words("tags"),
         no_start: form.switch("no_start"),
         nics: if values.is_empty() { Vec::new() } else { vec![v1::DeviceSettings { values }] },
         hv_params,
         be_params: form.parameters::<BeParams>(&BACKEND)?,
-        cloud_init: cloud_init(form)?,
+        cloud_init: (!keys.items.is_empty())
+            .then(|| v1::CloudInitChange { ssh_keys: Some(keys), ..Default::default() }),
         ..Default::default()
     })
 }

@@ -153,11 +153,11 @@ pub(crate) const CDROM: Action = Action {
     scope: Scope::Object(Tab::INSTANCES),
     name: "cdrom",
     title: "Change CD-ROM",
-    about: "A running guest gets the change at its next start.",
+    about: "A running guest gets the disc at once, if it has a drive. The boot order applies from its next start.",
     is_harsh: false,
     row: &ops::InstanceModify::ROW,
     fields: &[
-        optional("iso", "ISO image", "Leave empty for no CD-ROM", Kind::Name(Suggest::Isos)),
+        optional("iso", "ISO image", "Leave empty to eject the disc", Kind::Name(Suggest::Isos)),
         optional(
             "boot",
             "Boot from",
@@ -167,7 +167,11 @@ pub(crate) const CDROM: Action = Action {
     ],
     operation: |instance, form| {
         let image = ("cdrom_image_path".to_owned(), form.value("iso").to_owned());
-        let boot = form.text("boot").map(|device| ("boot_order".to_owned(), device));
+        // An empty drive cannot be booted from.
+        let boot = form
+            .text("boot")
+            .map(|device| if device == "cdrom" && image.1.is_empty() { "disk".to_owned() } else { device });
+        let boot = boot.map(|device| ("boot_order".to_owned(), device));
         let hv_params = boot.into_iter().chain([image]).collect();
         Ok(Operation::InstanceModify(v1::InstanceModify { instance, hv_params, ..Default::default() }))
     },

@@ -1,14 +1,21 @@
 //! Form fields: their definitions, their HTML, and the parsing of parameter sections.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use maud::{Markup, html};
-use muster_client::{suggestions::is_iso, words::text::size};
-use muster_core::params::{BeParams, HvParams, NicParams, ParamChange, ParamDef, Params, RESET, ValueKind};
+use muster_core::{
+    disk_template::DiskTemplate,
+    params::{BeParams, HvParams, NicParams, ParamChange, ParamDef, Params, RESET, ValueKind},
+};
 
+pub(super) use super::suggest::Suggest;
 use crate::{
     answer::Refusal,
-    console::{data::Source, request::PageRequest},
+    console::{
+        data::Source,
+        request::PageRequest,
+        ui::{capitalized, words},
+    },
 };
 
 /// The values that apply where a field is left empty, by field name.
@@ -46,8 +53,10 @@ pub(super) enum Kind {
     Fixed,
     /// The same, for a value that means nothing to people.
     Hidden,
-    /// A collapsed section with an input `NAME.PARAMETER` for each row of a parameter table.
-    Parameters(&'static [ParamDef]),
+    /// The disk templates that the cluster has, with their titles.
+    Storage(&'static [(&'static str, &'static str)]),
+    /// A collapsed section with an input `NAME.PARAMETER` for each row of a parameter table, except for the named ones.
+    Parameters(&'static [ParamDef], &'static [&'static str]),
     /// A collapsed section of other fields.
     Group(&'static [Field]),
     /// Fields side by side.
@@ -76,14 +85,37 @@ pub(super) const fn row(fields: &'static [Field]) -> Field {
     optional("", "", "", Kind::Row(fields))
 }
 
-const fn parameters<T: Params>(name: &'static str, label: &'static str) -> Field {
+const fn parameters<T: Params>(
+    name: &'static str,
+    label: &'static str,
+    except: &'static [&'static str],
+) -> Field {
     let hint = "An empty field changes nothing, and \"default\" selects the cluster's value.";
-    optional(name, label, hint, Kind::Parameters(T::TABLE))
+    optional(name, label, hint, Kind::Parameters(T::TABLE, except))
 }
 
-pub(super) const HYPERVISOR: Field = parameters::<HvParams>("hv", "Hypervisor parameters");
-pub(super) const BACKEND: Field = parameters::<BeParams>("be", "Backend parameters");
-pub(super) const NIC: Field = parameters::<NicParams>("nic", "NIC parameters");
+pub(super) const HYPERVISOR: Field = parameters::<HvParams>("hv", "Hypervisor parameters", &[]);
+/// For a form with its own fields for the memory and the vCPUs.
+pub(super) const BACKEND: Field = parameters::<BeParams>("be", "Backend parameters", &["maxmem", "vcpus"]);
+pub(super) const WHOLE_BACKEND: Field = parameters::<BeParams>("be", "Backend parameters", &[]);
+pub(super) const NIC: Field = parameters::<NicParams>("nic", "NIC parameters", &[]);
+/// The parameters that a section shows first. The others are collapsed once more.
+const COMMON_PARAMETERS: [&str; 14] = [
+    "maxmem",
+    "vcpus",
+    "minmem",
+    "protected",
+    "start_priority",
+    "boot_order",
+    "firmware",
+    "tpm",
+    "windows",
+    "cpu_type",
+    "mode",
+    "link",
+    "vlan",
+    "ssh_port",
+];
 pub(super) const SIZE_HINT: &str = "Such as 512M or 20G";
 pub(super) const CONFIRM: Field = required("confirm", "Enter the instance name to confirm", "", Kind::Text);
 /// Shown only if the node is marked offline.
@@ -96,77 +128,6 @@ pub(super) const FENCED: Field = optional(
 .privileged();
 pub(super) const COPY_DISKS: Field =
     optional("copy_disks", "Copy unmirrored local disks to the new node", "", Kind::Switch);
-
-/// The kind of object that a field names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Suggest {
-    Nodes,
-    Groups,
-    Oses,
-    Isos,
-    Networks,
-    Pools,
-    Projects,
-}
-
-impl Suggest {
-    /// Lists the names, each with a remark that helps to choose.
-    async fn names(self, data: &Source) -> Result<BTreeMap<String, String>, Refusal> {
-        Ok(match self {
-            Suggest::Projects => {
-                data.projects().await?.into_iter().map(|it| (it.name, it.description)).collect()
-            }
-            Suggest::Nodes if data.rights.roles.is_restricted() => {
-                data.project_nodes().await?.into_iter().map(|node| (node, String::new())).collect()
-            }
-            Suggest::Nodes => {
-                let nodes = data.nodes().await?.into_iter().filter(|node| !node.offline && !node.drained);
-                let remarks = nodes.map(|node| {
-                    let free = node
-                        .commit_limit
-                        .zip(node.committed)
-                        .map(|(limit, used)| limit.memory_mib.saturating_sub(used.memory_mib));
-                    (
-                        node.name,
-                        free.map(|free| format!("{} of memory unassigned", size(free))).unwrap_or_default(),
-                    )
-                });
-                remarks.collect()
-            }
-            Suggest::Groups => data.groups().await?.into_iter().map(|it| (it.name, String::new())).collect(),
-            Suggest::Oses => {
-                let (current, others) = (
-                    data.oses_of_master().await?,
-                    data.oses().await.and_then(Result::ok).unwrap_or_default(),
-                );
-                let mut names = BTreeMap::new();
-                let definitions = current.nodes.iter().chain(&others.nodes).flat_map(|node| &node.oses);
-                for os in definitions.filter(|os| os.problem.is_none()) {
-                    let variants = os.variants.iter().map(|variant| format!("{}+{variant}", os.name));
-                    let all = variants.chain(os.variants.is_empty().then(|| os.name.clone()));
-                    names.extend(all.map(|name| (name, "OS definition".to_owned())));
-                }
-                let disks = current.images.into_iter().filter(|image| !is_iso(image));
-                names.extend(disks.map(|image| (image.name, "image".to_owned())));
-                names
-            }
-            Suggest::Isos => {
-                let images = data.oses_of_master().await?.images.into_iter();
-                images.filter(is_iso).map(|image| (image.name, String::new())).collect()
-            }
-            Suggest::Networks => data.networks().await?.into_iter().map(|it| (it.name, it.subnet)).collect(),
-            Suggest::Pools => {
-                let listed = data.pools().await.and_then(Result::ok).unwrap_or_default();
-                listed
-                    .pools
-                    .iter()
-                    .filter_map(|it| it.pool.clone())
-                    .map(|pool| (pool.name, pool.kind))
-                    .collect()
-            }
-        })
-    }
-}
 
 /// Renders the suggestions that the fields refer to, each kind once.
 pub(super) async fn suggestions(fields: &[Field], data: &Source) -> Result<Markup, Refusal> {
@@ -240,7 +201,23 @@ impl Field {
                 html! { @if !value.is_empty() { (labelled(html! { input name=(name) value=(value) readonly; })) } }
             }
             Kind::Hidden => html! { input type="hidden" name=(name) value=(value); },
-            Kind::Parameters(rows) => self.render_parameters(rows, visit, placeholders),
+            Kind::Storage(all) => {
+                let has = |name: &str| {
+                    name.is_empty()
+                        || visit
+                            .data
+                            .cluster
+                            .disk_templates
+                            .iter()
+                            .any(|it| DiskTemplate::parse(it) == DiskTemplate::parse(name))
+                };
+                labelled(select(name, value, placeholder, all.iter().copied().filter(|(name, _)| has(name))))
+            }
+            Kind::Parameters(rows, except) => self.render_parameters(
+                rows.iter().filter(|def| !except.contains(&def.name)),
+                visit,
+                placeholders,
+            ),
             Kind::Row(fields) => {
                 html! { div .row { @for field in fields { (field.render(visit, placeholders)) } } }
             }
@@ -253,25 +230,39 @@ impl Field {
         }
     }
 
-    fn render_parameters(
+    fn render_parameters<'a>(
         &self,
-        rows: &[ParamDef],
+        rows: impl Iterator<Item = &'a ParamDef>,
         visit: &PageRequest,
         placeholders: &Placeholders,
     ) -> Markup {
-        let rows = rows
-            .iter()
-            .filter(|def| !def.is_cluster_only && (def.is_for_teams || !visit.roles().is_restricted()));
-        let inputs = Vec::from_iter(rows.map(|def| (def, format!("{}.{}", self.name, def.name))));
-        if inputs.is_empty() {
-            return html! {};
-        }
+        let rows =
+            rows.filter(|def| !def.is_cluster_only && (def.is_for_teams || !visit.roles().is_restricted()));
+        let (common, others): (Vec<&ParamDef>, Vec<&ParamDef>) =
+            rows.partition(|def| COMMON_PARAMETERS.contains(&def.name));
+        let name_of = |def: &ParamDef| format!("{}.{}", self.name, def.name);
+        let is_used = |rows: &[&ParamDef]| rows.iter().any(|def| visit.switch(&name_of(def)));
+        let input = |def: &ParamDef| {
+            let name = name_of(def);
+            // The reference ends with a comparison, which is for those who come from Ganeti.
+            let about = def.doc.split(" Ganeti does not have").next().unwrap_or_default().replace('`', "");
+            html! {
+                label {
+                    span { (capitalized(&words::setting(&name.replace('.', "/")))) }
+                    (parameter_input(def, &name, visit.value(&name), placeholders.get(&name)))
+                    small { code { (def.name) } ": " (about) }
+                }
+            }
+        };
+        let rest = html! { @for def in &others { (input(def)) } };
         html! {
-            details open[inputs.iter().any(|(_, name)| visit.switch(name))] {
-                summary { (self.label) }
-                small { (self.hint) }
-                @for (def, name) in &inputs {
-                    label { (def.name) (parameter_input(def, name, visit.value(name), placeholders.get(name))) small { (def.doc.replace('`', "")) } }
+            @if !common.is_empty() || !others.is_empty() {
+                details open[is_used(&common) || is_used(&others)] {
+                    summary { (self.label) }
+                    small { (self.hint) }
+                    @for def in &common { (input(def)) }
+                    @if common.is_empty() || others.len() < COMMON_PARAMETERS.len() / 2 { (rest) }
+                    @else { details open[is_used(&others)] { summary { "More parameters" } (rest) } }
                 }
             }
         }

@@ -15,7 +15,8 @@ use super::{
     action::{Action, Scope},
     backups::{BACK_UP, CLONE, SNAPSHOT},
     forms::{
-        BACKEND, CONFIRM, COPY_DISKS, FENCED, Field, HYPERVISOR, Kind, SIZE_HINT, Suggest, optional, required,
+        BACKEND, CONFIRM, COPY_DISKS, FENCED, Field, HYPERVISOR, Kind, SIZE_HINT, Suggest, WHOLE_BACKEND,
+        optional, required, row,
     },
 };
 use crate::{answer::Refusal, console::ui::Tab};
@@ -41,7 +42,9 @@ pub(crate) const FOR_SELECTIONS: &[&Action] =
 /// Lists the actions that an instance's status and disks allow.
 pub(crate) fn offered(instance: &v1::InstanceInfo) -> Vec<&'static Action> {
     let (mut actions, is_reachable) = match InstanceStatus::parse(&instance.status) {
-        Some(InstanceStatus::Running | InstanceStatus::Paused) => (vec![&REBOOT, &SHUTDOWN, &MIGRATE], true),
+        Some(InstanceStatus::Running | InstanceStatus::Paused) => {
+            (vec![&REBOOT, &SHUTDOWN, &MIGRATE, &REMOVE], true)
+        }
         Some(InstanceStatus::ErrorUp) => (vec![&SHUTDOWN], true),
         Some(InstanceStatus::AdminDown) => (vec![&START, &REMOVE], true),
         Some(InstanceStatus::AdminOffline) => (vec![&REMOVE], true),
@@ -90,7 +93,7 @@ pub(crate) const START: Action = Action {
     row: &ops::InstanceStart::ROW,
     fields: &[
         Field { hint: "For this start only.", ..HYPERVISOR },
-        Field { hint: "For this start only.", ..BACKEND }.privileged(),
+        Field { hint: "For this start only.", ..WHOLE_BACKEND }.privileged(),
     ],
     operation: |instance, form| {
         Ok(Operation::InstanceStart(v1::InstanceStart {
@@ -223,8 +226,10 @@ pub(crate) const MODIFY: Action = Action {
     is_harsh: false,
     row: &ops::InstanceModify::ROW,
     fields: &[
-        optional("memory", "Memory", SIZE_HINT, Kind::Text),
-        optional("vcpus", "vCPUs", "", Kind::Text),
+        row(&[
+            optional("memory", "Memory", SIZE_HINT, Kind::Text),
+            optional("vcpus", "vCPUs", "", Kind::Text),
+        ]),
         HYPERVISOR,
         BACKEND,
         optional(
@@ -255,7 +260,7 @@ pub(crate) const REMOVE: Action = Action {
     scope: Scope::Object(Tab::INSTANCES),
     name: "remove",
     title: "Remove",
-    about: "Permanently deletes the instance, its snapshots and all data on its disks.",
+    about: "Shuts the guest down, and permanently deletes the instance, its snapshots and all data on its disks.",
     is_harsh: true,
     row: &ops::InstanceRemove::ROW,
     fields: &[CONFIRM],

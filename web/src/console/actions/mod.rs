@@ -13,21 +13,28 @@ pub(crate) mod creation;
 pub(crate) mod devices;
 mod explain;
 mod forms;
+pub(crate) mod guest_setup;
 pub(crate) mod instances;
 pub(crate) mod networks;
 pub(crate) mod nodes;
+pub(crate) mod ova;
 mod problems;
 pub(crate) mod projects;
+pub(crate) mod remotes;
+pub(crate) mod schedules;
 mod secrets;
+mod stopped;
 pub(crate) mod storage;
 mod subject;
 mod submit;
+mod suggest;
+pub(crate) mod targets;
 mod upload;
 
 pub(crate) use self::{
     action::Action,
     confirm::{SELECTION_MAX, page, paths},
     explain::directory_heading,
-    submit::submit,
+    submit::{SUBMITTED, submit},
     upload::upload,
 };

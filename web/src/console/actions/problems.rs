@@ -47,7 +47,7 @@ pub(super) async fn test_target(visit: &PageRequest) -> Result<Response<Body>, R
 }
 
 /// Keeps the master's message for an object that has gone since its page was rendered.
-fn outdated(status: tonic::Status) -> Refusal {
+pub(super) fn outdated(status: tonic::Status) -> Refusal {
     if status.code() == tonic::Code::NotFound {
         Refusal::new(StatusCode::CONFLICT, status.message())
     } else {

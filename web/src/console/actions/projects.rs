@@ -33,6 +33,20 @@ const PLACES: Field = row(&[
     optional("node_groups", "Node groups", NAMES_HINT, Kind::Name(Suggest::Groups)),
 ]);
 
+const STORED: Field = row(&[
+    optional("image", "Image quota", "The project's own images", Kind::Text),
+    optional("backup", "Backup quota", "Backups that no schedule made", Kind::Text),
+]);
+const RIGHTS: Field = row(&[
+    optional("remotes", "Remotes", NAMES_HINT, Kind::Name(Suggest::Remotes)),
+    optional(
+        "abilities",
+        "Members may also use",
+        "\"drills\", \"images\" of their own, \"all\" or \"none\"",
+        Kind::Text,
+    ),
+]);
+
 /// Writes a list as the form reads it.
 pub(crate) fn allowed_text(allowed: Option<&v1::AllowedNames>) -> String {
     match allowed {
@@ -54,9 +68,11 @@ fn settings(form: &PageRequest) -> Result<Option<v1::ProjectSettings>, Refusal> 
         pools: allowed("pools"),
         images: allowed("images"),
         node_groups: allowed("node_groups"),
+        remotes: allowed("remotes"),
+        abilities: allowed("abilities"),
         ..Default::default()
     };
-    for key in ["instances", "vcpus", "memory_mib", "disk_mib"] {
+    for key in ["instances", "vcpus", "memory_mib", "disk_mib", "image_mib", "backup_mib"] {
         let field = key.trim_end_matches("_mib");
         let limit = match form.value(field) {
             "none" => form.text(field),
@@ -72,10 +88,19 @@ pub(crate) const ADD: Action = Action {
     scope: Scope::Cluster(Tab::PROJECTS),
     name: "new-project",
     title: "Add project",
-    about: "By default a project has no quota, and may use everything except networks.",
+    about: "By default a project has no quota, and may use everything except networks, remotes, drills and its own images.",
     is_harsh: false,
     row: &ops::ProjectAdd::ROW,
-    fields: &[required("name", "Name", "", Kind::Text), DESCRIPTION, COUNTS, SIZES, RESOURCES, PLACES],
+    fields: &[
+        required("name", "Name", "", Kind::Text),
+        DESCRIPTION,
+        COUNTS,
+        SIZES,
+        STORED,
+        RESOURCES,
+        PLACES,
+        RIGHTS,
+    ],
     operation: |_, form| {
         Ok(Operation::ProjectAdd(v1::ProjectAdd {
             name: form.value("name").to_owned(),
@@ -91,7 +116,7 @@ pub(crate) const MODIFY: Action = Action {
     about: "An empty field keeps its value, and \"none\" removes it.",
     is_harsh: false,
     row: &ops::ProjectModify::ROW,
-    fields: &[DESCRIPTION, COUNTS, SIZES, RESOURCES, PLACES],
+    fields: &[DESCRIPTION, COUNTS, SIZES, STORED, RESOURCES, PLACES, RIGHTS],
     operation: |name, form| {
         Ok(Operation::ProjectModify(v1::ProjectModify { name, settings: settings(form)? }))
     },

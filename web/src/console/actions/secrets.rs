@@ -1,38 +1,34 @@
 //! Passwords and tokens in forms. Only their hashes reach a job, and neither is ever part of a URL.
 
-use std::{fmt::Display, time::Duration};
+use std::{fmt::Display, sync::Arc};
 
 use http::{Response, StatusCode};
 use maud::html;
 use muster_host::web::{PASSWORD_BYTES_MAX, Password, new_token};
-use muster_proto::v1::JobStatus;
-use tokio::{
-    sync::Semaphore,
-    task::spawn_blocking,
-    time::{Instant, sleep},
-};
+use muster_proto::v1::PasswordProof;
+use tokio::{sync::Semaphore, task::spawn_blocking};
 
 use super::forms::{Field, Kind, optional};
 use crate::{
     answer::{Body, Refusal},
+    auth::Authenticator,
     console::{
         request::PageRequest,
-        ui::{Page, Tab, document, link, redirect},
+        ui::{Page, Tab, document, link},
     },
 };
 
 pub(super) const PASSWORD: Field = optional("password", "New password", "", Kind::Password);
 pub(super) const REPEATED: Field = optional("repeated", "Repeat the password", "", Kind::Password);
+/// Shown only for the user's own account.
+pub(super) const PRESENT_PASSWORD: Field =
+    optional("present_password", "Present password", "", Kind::Password);
 /// The values that this module adds to a form.
 pub(super) const PASSWORD_HASH: &str = "password_hash";
 pub(super) const TOKEN_DIGEST: &str = "token_digest";
 
 /// Argon2 takes a processor and 19 MiB.
 static HASHES: Semaphore = Semaphore::const_new(1);
-/// A hook can defer the job of a token. Its secret is then shown before it is valid.
-const TOKEN_WAIT_MAX: Duration = Duration::from_secs(10);
-const TOKEN_POLL_PERIOD: Duration = Duration::from_millis(50);
-
 fn internal(error: impl Display) -> Refusal {
     Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, format!("cannot create the secret: {error}"))
 }
@@ -64,26 +60,53 @@ pub(super) fn draw_token(form: &mut PageRequest) -> Result<String, Refusal> {
     Ok(secret)
 }
 
-/// Shows a new token's secret, or leads to its job if that has failed.
-pub(super) async fn show_token(visit: &PageRequest, job: u64, secret: &str) -> Response<Body> {
-    let (id, deadline) = (job.to_string(), Instant::now() + TOKEN_WAIT_MAX);
-    let is_valid = loop {
-        match visit.data.job(&id).await.map(|job| job.status()) {
-            Ok(JobStatus::Success) => break true,
-            Ok(JobStatus::Error | JobStatus::Canceled) => {
-                return redirect(&format!("/console/jobs/{id}"), None);
-            }
-            Ok(_) if Instant::now() < deadline => sleep(TOKEN_POLL_PERIOD).await,
-            Ok(_) | Err(_) => break false,
-        }
+/// Whether the form is about the user who fills it in.
+pub(super) fn is_own_account(form: &PageRequest) -> bool {
+    form.data.rights.is_stored && form.value("user").eq_ignore_ascii_case(&form.data.rights.name)
+}
+
+/// Keeps somebody who finds an open session from taking the account over.
+pub(super) async fn check_present_password(
+    form: &PageRequest,
+    auth: &Arc<Authenticator>,
+) -> Result<(), Refusal> {
+    if !is_own_account(form) {
+        return Ok(());
+    }
+    let entered = form.values.iter().find(|(name, _)| name == PRESENT_PASSWORD.name);
+    let password = entered.map(|(_, value)| value.clone()).unwrap_or_default();
+    let proof = PasswordProof {
+        name: form.data.rights.name.clone(),
+        password,
+        accepts_challenge: true,
+        ..Default::default()
     };
+    match auth.log_in(form.user.address, proof).await {
+        Err(refusal) if refusal.status == StatusCode::UNAUTHORIZED => {
+            Err(Refusal::bad("the present password is wrong"))
+        }
+        checked => checked.map(drop),
+    }
+}
+
+/// Shows a new token's secret, and how to use it. A hook can defer its job, which is then `pending`.
+pub(super) fn show_token(visit: &PageRequest, pending: Option<u64>, secret: &str) -> Response<Body> {
+    let cluster = &visit.data.cluster;
+    let commands = format!(
+        "mkdir -p ~/.muster && cd ~/.muster\ncat > ca.pem <<'END'\n{}\nEND\nexport MUSTER_MASTER={} MUSTER_CA=~/.muster/ca.pem MUSTER_TOKEN_FILE=~/.muster/token\n\
+         (umask 077; echo Paste the token:; head -n 1 > token) && gnt instance list",
+        cluster.ca_pem.trim_end(),
+        cluster.master_addresses.join(",")
+    );
     let content = html! {
         h1 { "Token " (visit.value("name")) " of " (visit.value("user")) }
         div .card {
             p { "Copy the token now. It cannot be shown again." }
             code #token .notice { (secret) }
-            @if !is_valid { p { "It becomes valid when job " (link("jobs", &id)) " succeeds." } }
-            p .more { "Send it as " code { "Authorization: Bearer TOKEN" } ", or as the password of a remote API client." }
+            @if let Some(job) = pending { p { "It becomes valid when job " (link("jobs", &job.to_string())) " succeeds." } }
+            p { "To use " code { "gnt" } ", Python, Ansible or OpenTofu on your own machine:" }
+            pre #commands .commands { (commands) }
+            p .more { "For the remote API, send it as " code { "Authorization: Bearer TOKEN" } ", or as the password." }
             div .actions { a .button href=(Tab::ACCESS.path) { "Back" } }
         }
     };

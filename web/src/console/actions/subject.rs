@@ -14,8 +14,9 @@ use muster_proto::{
 
 use super::{
     action::Scope,
-    forms::{BACKEND, Field, HYPERVISOR, NIC, Placeholders},
+    forms::{BACKEND, FENCED, Field, HYPERVISOR, NIC, Placeholders},
     projects::allowed_text,
+    secrets::{PRESENT_PASSWORD, is_own_account},
 };
 use crate::{
     answer::Refusal,
@@ -74,11 +75,25 @@ impl Subject {
         Ok(subject)
     }
 
+    /// Whether the form shows a field that applies only in some states.
+    pub(super) fn has_use_for(&self, field: &Field, visit: &PageRequest) -> bool {
+        match field.name {
+            name if name == FENCED.name => self.is_offline,
+            name if name == PRESENT_PASSWORD.name => is_own_account(visit),
+            _ => true,
+        }
+    }
+
     async fn load_instance(&mut self, visit: &PageRequest, name: &str) -> Result<(), Refusal> {
         let instance = visit.data.instance(name).await?;
         self.is_offline = instance.status == InstanceStatus::NodeOffline.as_str();
         self.project = Some(instance.project.clone());
-        self.show([("notes", Some(instance.notes.clone()))]);
+        let keys = instance.cloud_init.as_ref().map(|it| it.ssh_keys.join("\n"));
+        self.show([
+            ("notes", Some(instance.notes.clone())),
+            ("ssh_keys", keys),
+            ("os", Some(instance.os.clone())),
+        ]);
         self.show([("memory", Some(size(instance.memory_mib))), ("vcpus", Some(instance.vcpus.to_string()))]);
         self.show_parameters::<HvParams>(&HYPERVISOR, &instance.hv_params);
         self.show_parameters::<BeParams>(&BACKEND, &instance.be_params);
@@ -114,12 +129,16 @@ impl Subject {
             ("vcpus", quota.vcpus.map(|it| it.to_string())),
             ("memory", quota.memory_mib.map(size)),
             ("disk", quota.disk_mib.map(size)),
+            ("image", quota.image_mib.map(size)),
+            ("backup", quota.backup_mib.map(size)),
         ]);
         let lists = [
             ("networks", project.networks),
             ("pools", project.pools),
             ("images", project.images),
             ("node_groups", project.node_groups),
+            ("remotes", project.remotes),
+            ("abilities", project.abilities),
         ];
         self.show(lists.map(|(field, names)| (field, Some(allowed_text(names.as_ref())))));
     }

@@ -1,35 +1,51 @@
 //! Carries out what a posted form asks for.
 
+use std::{sync::Arc, time::Duration};
+
 use http::{Response, StatusCode};
+use maud::{Markup, html};
 use muster_client::{
     answer,
+    words::text::captured,
     workflow::{self, Submitted},
 };
 use muster_core::ops::ClusterBalance;
 use muster_host::hex_of;
 use muster_proto::v1::{
-    self, CancelJobRequest, EndSessionsRequest, RetryJobRequest, SetWatcherRequest, operation::Operation,
+    self, CancelJobRequest, EndSessionsRequest, ErrorKind, Job, JobStatus, RetryJobRequest,
+    SetWatcherRequest, operation::Operation,
 };
 use sha2::{Digest, Sha256};
+use tokio::time::timeout;
 use tonic::Status;
 
 use super::{
-    access::ADD_TOKEN,
+    access::{ADD_TOKEN, SET_PASSWORD},
+    action::{Action, Scope},
     batch::{self, Batch, request},
     confirm::{Confirmation, IN_TURN, Target},
-    problems, secrets,
+    problems, remotes, secrets, stopped, targets,
 };
 use crate::{
     answer::{Body, Refusal},
-    auth::Credential,
+    auth::{Authenticator, Credential},
     console::{
-        request::PageRequest,
-        ui::{Tab, document, redirect},
+        request::{PageRequest, address, encoded},
+        ui::{Tab, document, error, link, redirect},
     },
 };
 
+/// The query value with which a page shows the job that a form has submitted.
+pub(crate) const SUBMITTED: &str = "submitted";
+/// A refusal or denial within this time keeps the form. A later one appears on the object's page.
+const OUTCOME_WAIT: Duration = Duration::from_secs(3);
+
 /// Handles a POST to a path below `/console`.
-pub(crate) async fn submit(visit: &PageRequest, path: &[&str]) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn submit(
+    visit: &PageRequest,
+    auth: &Arc<Authenticator>,
+    path: &[&str],
+) -> Result<Response<Body>, Refusal> {
     // For all others the master decides, and records its refusal.
     if let Credential::File { .. } = visit.user.credential {
         visit.require_operator()?;
@@ -60,26 +76,74 @@ pub(crate) async fn submit(visit: &PageRequest, path: &[&str]) -> Result<Respons
         ["silence"] => problems::silence(visit).await,
         ["unsilence"] => problems::unsilence(visit).await,
         ["test-target"] => problems::test_target(visit).await,
+        ["target"] => targets::set(visit).await,
+        ["remove-target"] => targets::remove(visit).await,
         ["balance"] => run_plan(visit).await,
         _ => {
             let confirmation = Confirmation::find(visit, path).await?;
-            let refusal = match run_action(visit, &confirmation).await {
+            let refusal = match Box::pin(run_action(visit, auth, &confirmation)).await {
                 Ok(response) => return Ok(response),
                 Err(refusal) => refusal,
             };
-            let mut response = document(visit, &confirmation.page(visit, Some(&refusal.explain)).await?, "");
-            *response.status_mut() = refusal.status;
-            Ok(response)
+            form_again(visit, &confirmation, refusal.status, error(&refusal.explain)).await
         }
     }
+}
+
+async fn form_again(
+    visit: &PageRequest,
+    confirmation: &Confirmation,
+    status: StatusCode,
+    why: Markup,
+) -> Result<Response<Body>, Refusal> {
+    let mut response = document(visit, &Box::pin(confirmation.page(visit, Some(why))).await?, "");
+    *response.status_mut() = status;
+    Ok(response)
+}
+
+/// Says why a job was refused or denied, if it was.
+fn objection(job: &Job) -> Option<Markup> {
+    let why = job.error.as_ref().filter(|it| matches!(it.kind(), ErrorKind::Refused | ErrorKind::Denied))?;
+    let written = why.objections.iter().find_map(|it| it.script.as_ref()).into_iter();
+    let written = written.flat_map(|script| [&script.stderr, &script.stdout]).flatten().map(captured);
+    Some(html! {
+        (error(&why.message))
+        @for text in written.filter(|text| !text.trim().is_empty()) { pre { (text.trim_end()) } }
+        p .more { "Nothing was changed. Job " (link("jobs", &job.id.to_string())) " has the details." }
+    })
+}
+
+/// Returns the page of the action's object, or its list if the object is not there yet, or goes away.
+fn destination(action: &Action, object: &str, operation: &Operation, has_succeeded: bool) -> String {
+    let (Scope::Object(tab) | Scope::Cluster(tab)) = action.scope;
+    let (tab, object) = if let Operation::InstanceAdd(v1::InstanceAdd { name, .. })
+    | Operation::InstanceRename(v1::InstanceRename { new_name: name, .. }) = operation
+    {
+        (Tab::INSTANCES, if has_succeeded { name } else { "" })
+    } else if action.name == "remove" && tab != Tab::BACKUPS {
+        (tab, "")
+    } else {
+        (tab, object)
+    };
+    if object.is_empty() { tab.path.to_owned() } else { format!("{}/{}", tab.path, encoded(object)) }
 }
 
 fn to_job(id: u64) -> Response<Body> {
     redirect(&format!("/console/jobs/{id}"), None)
 }
 
-async fn run_action(visit: &PageRequest, confirmation: &Confirmation) -> Result<Response<Body>, Refusal> {
-    let mut form = visit.clone();
+async fn run_action(
+    entered: &PageRequest,
+    auth: &Arc<Authenticator>,
+    confirmation: &Confirmation,
+) -> Result<Response<Body>, Refusal> {
+    let mut form = entered.clone();
+    if confirmation.action.name == SET_PASSWORD.name {
+        secrets::check_present_password(&form, auth).await?;
+    }
+    if [remotes::ADD.name, remotes::EDIT.name].contains(&confirmation.action.name) {
+        remotes::store_secrets(&mut form).await?;
+    }
     secrets::hash_password(&mut form).await?;
     let token =
         (confirmation.action.name == ADD_TOKEN.name).then(|| secrets::draw_token(&mut form)).transpose()?;
@@ -89,11 +153,18 @@ async fn run_action(visit: &PageRequest, confirmation: &Confirmation) -> Result<
     let reason = visit.value("reason").to_owned();
     match &confirmation.target {
         Target::One(object) => {
-            let request = request(confirmation.operation(visit, object)?, &reason, id);
-            let job = muster_client::submit(&visit.data.master, request, |_| {}).await?;
-            Ok(match token {
-                Some(secret) => secrets::show_token(visit, job, &secret).await,
-                None => to_job(job),
+            let operation = confirmation.operation(visit, object)?;
+            let id = stopped::submit(visit, object, request(operation.clone(), &reason, id)).await?;
+            let job = outcome(visit, id, OUTCOME_WAIT).await;
+            if let Some(why) = job.as_ref().and_then(objection) {
+                return form_again(entered, confirmation, StatusCode::CONFLICT, why).await;
+            }
+            let status = job.map(|job| job.status());
+            let page =
+                destination(confirmation.action, object, &operation, status == Some(JobStatus::Success));
+            Ok(match token.filter(|_| !matches!(status, Some(JobStatus::Error | JobStatus::Canceled))) {
+                Some(secret) => secrets::show_token(visit, status.is_none().then_some(id), &secret),
+                None => redirect(&address(&page, &[(SUBMITTED, &id.to_string())]), None),
             })
         }
         Target::Selection(names) if names.is_empty() => Err(Refusal::bad("select at least one instance")),
@@ -108,6 +179,14 @@ async fn run_action(visit: &PageRequest, confirmation: &Confirmation) -> Result<
             Batch { stages, reason, id }.submit(visit).await
         }
     }
+}
+
+/// Returns a job if it ends within a time.
+async fn outcome(visit: &PageRequest, id: u64, limit: Duration) -> Option<Job> {
+    timeout(limit, muster_client::follow(&visit.data.master, id, |_| Ok::<_, muster_client::Error>(())))
+        .await
+        .ok()?
+        .ok()
 }
 
 /// Runs exactly the balancing plan that was previewed.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::{Response, StatusCode, request::Parts};
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Bytes, Incoming};
-use muster_client::{Error, Master, answer};
+use muster_client::{Error, Master, answer, digest_check::DigestCheck};
 use muster_proto::v1::{self, operation::Operation, upload_image_request::Part};
 use serde_json::json;
 use tokio::{
@@ -36,34 +36,46 @@ const CHUNKS_WAITING_MAX: usize = 2;
 pub(crate) async fn upload(
     visit: &PageRequest,
     head: &Parts,
-    mut body: Incoming,
+    body: Incoming,
 ) -> Result<Response<Body>, Refusal> {
-    let (master, name) = (&visit.data.master, visit.value("name").to_owned());
+    let (master, name) = (&visit.data.master, visit.image_name());
     answer(master.images().check_image_name(v1::CheckImageNameRequest { name: name.clone() })).await?;
     if visit.switch("check") {
         return Ok(whole(JSON, "{}"));
     }
-    if let Some(deadline) = head.extensions.get::<Deadline>() {
-        deadline.postpone(UPLOAD_LIMIT);
-    }
     let start =
         v1::UploadImageStart { name: name.clone(), sha256: visit.value("sha256").to_owned(), bytes_max: 0 };
-    let (parts, waiting) = mpsc::channel(CHUNKS_WAITING_MAX);
-    let stream = tokio_stream::once(Part::Start(start)).chain(ReceiverStream::new(waiting));
-    let mut images = master.images();
-    let stored = tokio::select! {
-        stored = images.upload_image(stream.map(|part| v1::UploadImageRequest { part: Some(part) })) => stored,
-        Err(refusal) = forward(&mut body, parts) => return Err(refusal),
-    };
-    // A browser reads the reason for a refusal only after it has sent everything.
-    while stored.is_err() && !body.is_end_stream() && next_data(&mut body).await?.is_some() {}
-    let v1::UploadImageResponse { node, upload, content, warnings } = stored?.into_inner();
+    let stored = transfer(master, head, start, body, None).await?;
+    let v1::UploadImageResponse { node, upload, content, warnings } = stored;
     // In a task, so that a browser that leaves now does not strand the file.
     let job =
         tokio::spawn(add(master.clone(), v1::OsAdd { name, node, upload, content, ..Default::default() }))
             .await;
     let job = job.map_err(|error| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))??;
     Ok(whole(JSON, json!({ "job": job, "warnings": warnings }).to_string()))
+}
+
+/// Passes the body on to a node, which keeps it only if it passes `check`.
+pub(super) async fn transfer(
+    master: &Master,
+    head: &Parts,
+    start: v1::UploadImageStart,
+    mut body: Incoming,
+    check: Option<DigestCheck>,
+) -> Result<v1::UploadImageResponse, Refusal> {
+    if let Some(deadline) = head.extensions.get::<Deadline>() {
+        deadline.postpone(UPLOAD_LIMIT);
+    }
+    let (parts, waiting) = mpsc::channel(CHUNKS_WAITING_MAX);
+    let stream = tokio_stream::once(Part::Start(start)).chain(ReceiverStream::new(waiting));
+    let mut images = master.images();
+    let stored = tokio::select! {
+        stored = images.upload_image(stream.map(|part| v1::UploadImageRequest { part: Some(part) })) => stored,
+        Err(refusal) = forward(&mut body, parts, check) => return Err(refusal),
+    };
+    // A browser reads the reason for a refusal only after it has sent everything.
+    while stored.is_err() && !body.is_end_stream() && next_data(&mut body).await?.is_some() {}
+    Ok(stored?.into_inner())
 }
 
 async fn next_data(body: &mut Incoming) -> Result<Option<Bytes>, Refusal> {
@@ -76,7 +88,11 @@ async fn next_data(body: &mut Incoming) -> Result<Option<Bytes>, Refusal> {
 }
 
 /// Sends the body and then its end. It stops early if the call has ended, whose result then says why.
-async fn forward(body: &mut Incoming, parts: mpsc::Sender<Part>) -> Result<(), Refusal> {
+async fn forward(
+    body: &mut Incoming,
+    parts: mpsc::Sender<Part>,
+    mut check: Option<DigestCheck>,
+) -> Result<(), Refusal> {
     let (mut file_bytes, mut has_ended) = (0, false);
     while !has_ended {
         let (mut batch, began) = (Vec::new(), Instant::now());
@@ -89,11 +105,15 @@ async fn forward(body: &mut Incoming, parts: mpsc::Sender<Part>) -> Result<(), R
         let mut rest = &batch[..];
         while let Some(chunk) = v1::FileChunk::read(&mut rest).expect("a slice can be read") {
             file_bytes += chunk.file_bytes();
+            if let Some(check) = &mut check {
+                check.update(&chunk);
+            }
             if parts.send(Part::Chunk(chunk)).await.is_err() {
                 return Ok(());
             }
         }
     }
+    check.map_or(Ok(()), DigestCheck::finish).map_err(Refusal::bad)?;
     drop(parts.send(Part::End(v1::FileEnd { file_bytes })).await);
     Ok(())
 }

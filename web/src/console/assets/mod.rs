@@ -19,6 +19,8 @@ const ASSETS: &[(&str, &str, &str)] = &[
     ("script.js", JAVASCRIPT, include_str!("script.js")),
     ("patch.js", JAVASCRIPT, include_str!("patch.js")),
     ("lists.js", JAVASCRIPT, include_str!("lists.js")),
+    ("transfer.js", JAVASCRIPT, include_str!("transfer.js")),
+    ("ova.js", JAVASCRIPT, include_str!("ova.js")),
     ("upload.js", JAVASCRIPT, include_str!("upload.js")),
     ("viewer.js", JAVASCRIPT, include_str!("viewer.js")),
     ("screen.js", JAVASCRIPT, include_str!("screen.js")),

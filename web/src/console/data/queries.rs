@@ -11,9 +11,9 @@ use muster_proto::{
         ClusterInfo, ExportInfo, FindExportsRequest, FindInstancesRequest, FindInstancesResponse,
         FindJobsRequest, GetClusterRequest, GetJobRequest, GroupInfo, InstanceInfo, Job, JobStatus,
         ListAccessRequest, ListAccessResponse, ListExportsRequest, ListGroupsRequest, ListInstancesRequest,
-        ListJobsRequest, ListNetworksRequest, ListNodesRequest, ListProjectsRequest, ListSchedulesRequest,
-        NetworkInfo, NodeInfo, OffsiteStatus, ProjectInfo, ScheduleInfo, SearchAuditRequest,
-        SearchAuditResponse, SummarizeRequest,
+        ListJobsRequest, ListNetworksRequest, ListNodesRequest, ListProjectsRequest,
+        ListRemoteBackupsRequest, ListSchedulesRequest, NetworkInfo, NodeInfo, OffsiteStatus, ProjectInfo,
+        RemoteBackups, ScheduleInfo, SearchAuditRequest, SearchAuditResponse, SummarizeRequest,
     },
 };
 use tonic::{Code, Response, Status};
@@ -259,16 +259,38 @@ impl Source {
     }
 
     pub(crate) async fn offsite(&self) -> Result<OffsiteStatus, Refusal> {
-        if self.rights.roles.is_confined() {
-            return Ok(OffsiteStatus::default());
-        }
         Ok(ask(&self.master, async |master| crate::metrics::offsite::status(master.clone()).await).await?)
     }
 
+    /// Lists an instance's backups on a remote, the oldest first.
+    pub(crate) async fn remote_backups(
+        &self,
+        remote: &str,
+        instance: &str,
+    ) -> Result<RemoteBackups, Refusal> {
+        let request = ListRemoteBackupsRequest {
+            remote: remote.to_owned(),
+            instance: Some(instance.to_owned()),
+            ..Default::default()
+        };
+        Ok(query(&self.master, request, async |master, it| master.offsite().list_remote_backups(it).await)
+            .await?)
+    }
+
+    /// Lists all instances with their NICs and parameters, which costs more than [`Self::instances`].
+    pub(crate) async fn whole_instances(&self) -> Result<Vec<InstanceInfo>, Refusal> {
+        Ok(list_instances(&self.master, ListInstancesRequest::default()).await?)
+    }
+
+    /// Whether the user may use an ability such as `images` in a project. Only a project's members need it granted.
+    pub(crate) async fn is_allowed(&self, project: &str, ability: &str) -> bool {
+        let has = |it: ProjectInfo| {
+            it.abilities.is_some_and(|it| it.all || it.names.iter().any(|name| name == ability))
+        };
+        !self.rights.roles.is_restricted() || self.project(project).await.is_ok_and(has)
+    }
+
     pub(crate) async fn schedules(&self) -> Result<Vec<ScheduleInfo>, Refusal> {
-        if self.rights.roles.is_confined() {
-            return Ok(Vec::new());
-        }
         Ok(ask(&self.master, async |master| master.schedules().list_schedules(ListSchedulesRequest {}).await)
             .await?
             .schedules)

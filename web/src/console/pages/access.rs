@@ -10,6 +10,7 @@ use crate::{
     console::{
         actions::access::{
             ADD_GRANT, ADD_TOKEN, ADD_USER, EDIT_USER, REMOVE_GRANT, REMOVE_TOKEN, REMOVE_USER, SET_PASSWORD,
+            SET_POLICY,
         },
         request::PageRequest,
         ui::{Page, Severity, Tab, badge, facts, link, message, moment, name, section, table, text},
@@ -25,9 +26,10 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     let search = visit.value("q").to_lowercase();
     let matches = |texts: &[&str]| texts.iter().any(|text| text.to_lowercase().contains(&search));
     let users = all.users.iter().filter(|it| matches(&[&it.name, &it.groups.join(" ")]));
-    let users = limited(["User", "Status", "Groups", ""], users.map(|it| user(visit, it)));
+    let users = limited(["User", "Status", "Second factor", "Groups", ""], users.map(|it| user(visit, it)));
     let tokens = all.tokens.iter().filter(|it| matches(&[&it.user, &it.name, it.project()]));
-    let columns = ["Token", "User", "Highest role", "Project", "Expires (UTC)", ""];
+    let columns =
+        ["Token", "User", "Highest role", "Project", "Created by", "Last used (UTC)", "Expires (UTC)", ""];
     let tokens = limited(columns, tokens.map(|it| token(visit, it)));
     let granted = all.grants.iter().filter(|it| matches(&[&it.subject, it.project(), &it.role]));
     let has_accounts = is_admin || visit.data.rights.is_stored;
@@ -40,11 +42,13 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
                 button { "Search" }
             }
         }
-        @if has_accounts { (section(if is_admin { "Users" } else { "Your account" }, ADD_USER.button(visit, ""), users)) }
+        @if has_accounts { (section(if ADD_USER.is_permitted(visit) { "Users" } else { "Your account" }, ADD_USER.button(visit, ""), users)) }
         (section("Grants", ADD_GRANT.button(visit, ""), grants(visit, granted)))
         @if has_accounts { (section("API tokens", html! {}, tokens)) }
         @else { p .more { "Only users that the cluster stores have API tokens. An admin can add one." } }
         @if is_admin {
+            @let is_required = all.login_policy.as_ref().is_some_and(|it| it.requires_second_factor);
+            (section("Login policy", SET_POLICY.button(visit, ""), html! { p { "A second factor is " @if is_required { "required." } @else { "optional." } } }))
             (section("Single sign-on", html! {}, provider(all.oidc.as_ref())))
             h2 { "Sessions" }
             form .search method="post" action="/console/end-sessions" {
@@ -63,7 +67,7 @@ fn limited<const N: usize>(columns: [&str; N], mut rows: impl Iterator<Item = [M
     }
 }
 
-fn user(visit: &PageRequest, user: &UserInfo) -> [Markup; 4] {
+fn user(visit: &PageRequest, user: &UserInfo) -> [Markup; 5] {
     let status = match user {
         UserInfo { disabled: true, .. } => badge(Severity::Warning, "disabled"),
         UserInfo { has_password: false, .. } => badge(Severity::Off, "tokens only"),
@@ -75,16 +79,29 @@ fn user(visit: &PageRequest, user: &UserInfo) -> [Markup; 4] {
         (EDIT_USER, "Edit"),
         (REMOVE_USER, "Remove"),
     ];
+    // A project's admin manages only the project's own users.
+    let is_managed = visit.role.is_admin() || user.project.is_some();
+    let actions = &actions[..if is_managed { actions.len() } else { 2 }];
     let buttons = html! { @for (action, label) in actions { (action.button_with(visit, "", label, &[("user", &user.name)])) } };
-    [name(&user.name), status, message(&user.groups.join(", ")), buttons]
+    let factor = match (user.has_second_factor, user.requires_second_factor && user.has_password) {
+        (true, _) => badge(Severity::Good, "set up"),
+        (false, true) => badge(Severity::Warning, "due at the next login"),
+        (false, false) => badge(Severity::Off, "none"),
+    };
+    let is_own = visit.data.rights.is_stored && user.name == visit.data.rights.name;
+    let buttons =
+        html! { (buttons) @if is_own { a .button href="/console/second-factor" { "Set up second factor" } } };
+    [name(&user.name), status, factor, message(&user.groups.join(", ")), buttons]
 }
 
-fn token(visit: &PageRequest, token: &ApiTokenInfo) -> [Markup; 6] {
+fn token(visit: &PageRequest, token: &ApiTokenInfo) -> [Markup; 8] {
     [
         name(&token.name),
         name(&token.user),
         name(token.role.as_deref().unwrap_or("the user's")),
         name(token.project.as_deref().unwrap_or("the user's")),
+        name(token.creator().trim_start_matches("password:")),
+        token.last_used_ms.map(moment).unwrap_or_default(),
         html! { (moment(token.expires_ms)) @if token.expires_ms <= wall_clock_ms() { " " (badge(Severity::Warning, "expired")) } },
         REMOVE_TOKEN.button_with(visit, "", "Revoke", &[("user", &token.user), ("name", &token.name)]),
     ]
@@ -95,7 +112,7 @@ pub(super) fn grants<'a>(visit: &PageRequest, grants: impl Iterator<Item = &'a G
         let kind = if grant.is_group { "group" } else { "user" };
         let which = [("type", kind), ("subject", &grant.subject), ("project", grant.project())];
         [
-            name(&grant.subject),
+            name(grant.subject.trim_start_matches("password:")),
             name(kind),
             name(&grant.role),
             grant.project.as_ref().map_or(name("the whole cluster"), |project| link("projects", project)),

@@ -1,17 +1,20 @@
 //! The audit trail, newest first. The master searches and pages it.
 
+use http::{HeaderValue, Response, header::CONTENT_DISPOSITION};
 use maud::{Markup, html};
+use muster_client::{spreadsheet, words::text::rfc3339};
 use muster_proto::v1::{AuditEntry, SearchAuditRequest};
 use time::{Date, macros::format_description};
 
 use crate::{
-    answer::Refusal,
+    answer::{Body, Refusal, whole},
     console::{
         request::{PageRequest, address},
-        ui::{Page, Severity, Tab, badge, link, message, moment, name, table},
+        ui::{Page, Severity, Tab, badge, link, message, moment, name, table, words},
     },
 };
 
+const DOWNLOAD_ROWS_MAX: usize = 20_000;
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
 /// Parses a date into the start of that day in UTC.
@@ -22,8 +25,8 @@ fn day_ms(visit: &PageRequest, field: &str) -> Result<Option<u64>, Refusal> {
     Ok(Some(u64::try_from(date.midnight().assume_utc().unix_timestamp()).unwrap_or(0) * 1000))
 }
 
-pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
-    let request = SearchAuditRequest {
+fn request(visit: &PageRequest) -> Result<SearchAuditRequest, Refusal> {
+    Ok(SearchAuditRequest {
         text: visit.text("q"),
         user: visit.text("user"),
         project: visit.text("project"),
@@ -33,8 +36,51 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
         until_ms: day_ms(visit, "until")?.map(|start| start + DAY_MS - 1),
         before: visit.number("before")?,
         ..Default::default()
-    };
-    let found = visit.data.audit(request).await?;
+    })
+}
+
+/// Returns all entries that match the search as a CSV file.
+pub(crate) async fn download(visit: &PageRequest) -> Result<Response<Body>, Refusal> {
+    let titles =
+        ["Time", "Result", "Credential", "Caller", "From", "Action", "Target", "Project", "Job", "Details"];
+    let (mut request, mut rows) = (request(visit)?, vec![Vec::from(titles.map(str::to_owned))]);
+    loop {
+        let found = visit.data.audit(request.clone()).await?;
+        request.before = found.entries.iter().map(|entry| entry.number).min();
+        rows.extend(found.entries.into_iter().map(|it| {
+            let (caller, job) =
+                (it.caller.unwrap_or_default(), it.job.map(|job| job.to_string()).unwrap_or_default());
+            vec![
+                rfc3339(it.time_ms),
+                it.result,
+                caller.kind,
+                caller.name,
+                caller.address,
+                it.action,
+                it.target,
+                it.project,
+                job,
+                it.detail,
+            ]
+        }));
+        if !found.has_more || request.before.is_none() {
+            break;
+        }
+        if rows.len() > DOWNLOAD_ROWS_MAX {
+            return Err(Refusal::bad(format!(
+                "more than {DOWNLOAD_ROWS_MAX} entries match; narrow the search, or use gnt-cluster audit --csv"
+            )));
+        }
+    }
+    let mut response = whole("text/csv; charset=utf-8", spreadsheet::csv(rows));
+    response
+        .headers_mut()
+        .insert(CONTENT_DISPOSITION, HeaderValue::from_static("attachment; filename=audit.csv"));
+    Ok(response)
+}
+
+pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
+    let found = visit.data.audit(request(visit)?).await?;
     let page_before = |number: &str| {
         let filters = visit.values.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         address(
@@ -70,6 +116,7 @@ fn search(visit: &PageRequest) -> Markup {
             }
             @for (name, label) in [("since", "From"), ("until", "To")] { label { (label) input type="date" name=(name) value=(visit.value(name)); } }
             button { "Search" }
+            button formaction="/console/audit.csv" { "Download CSV" }
         }
     }
 }
@@ -86,7 +133,7 @@ fn row(entry: &AuditEntry) -> [Markup; 8] {
     let subject = if caller.kind.is_empty() {
         "not logged in".to_owned()
     } else {
-        format!("{}:{}", caller.kind, caller.name)
+        format!("{} ({})", caller.name, words::credential(&caller.kind))
     };
     [
         moment(entry.time_ms),

@@ -3,18 +3,16 @@
 use std::collections::{BTreeMap, HashSet};
 
 use maud::{Markup, html};
-use muster_client::{
-    backups,
-    fields::byte_count,
-    words::text::{counted, size},
-};
-use muster_proto::v1::{ExportInfo, InstanceInfo, OffsiteStatus, ScheduleInfo, ScheduledBackup, TextList};
+use muster_client::{backups, fields::byte_count, words::text::counted};
+use muster_proto::v1::{ExportInfo, InstanceInfo, ScheduleInfo, ScheduledBackup, TextList};
 
+use super::remotes;
 use crate::{
     answer::Refusal,
     console::{
-        actions::backups::{
-            ADD_SCHEDULE, BACK_UP, DRILL, EDIT_SCHEDULE, REMOVE, REMOVE_SCHEDULE, RESTORE, VERIFY,
+        actions::{
+            backups::{BACK_UP, DRILL, REMOVE, RESTORE, RESTORE_IN_PLACE, VERIFY},
+            schedules::{ADD_SCHEDULE, EDIT_SCHEDULE, JOIN, LEAVE, REMOVE_SCHEDULE},
         },
         request::PageRequest,
         ui::{
@@ -26,8 +24,6 @@ use crate::{
 
 /// The search word for instances without a backup.
 const UNPROTECTED: &str = "unprotected";
-/// The outage of a remote fails the uploads of all instances.
-const FAILED_ROWS_MAX: usize = 20;
 
 /// The backup state of one instance, which may be gone.
 #[derive(Default)]
@@ -151,10 +147,7 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
     let warning = html! {
         @if unprotected > 0 { a href={ "?q=" (UNPROTECTED) } { (badge(Severity::Warning, &format!("{} without a backup", counted(unprotected, "instance")))) } }
     };
-    let mut columns = columns();
-    // Schedules belong to the cluster.
-    let is_confined = visit.roles().is_confined();
-    columns.retain(|column| !is_confined || !["status", "detail"].contains(&column.name));
+    let columns = columns();
     let list = List {
         what: "instance",
         columns: &columns,
@@ -169,53 +162,17 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
         let instance = instances.iter().find(|it| state.is_unprotected && it.name == **name);
         instance.map(|it| BACK_UP.button(&visit.within(&it.project), name)).unwrap_or_default()
     };
-    let mut parts = vec![
+    let parts = vec![
         ("title", title("Backups", warning)),
         (
             "schedules",
             html! { (section("Schedules", ADD_SCHEDULE.button(visit, ""), schedules)) (ADD_SCHEDULE.admin_note(visit)) },
         ),
-        ("remotes", remotes(&offsite)),
+        ("remotes", remotes::render(visit, &offsite)),
         ("rows", section("Instances", html! {}, list.render(visit, &states, back_up))),
     ];
-    parts.retain(|(id, _)| *id != "schedules" || !is_confined);
-    Ok(Page::live("Backups", Tab::BACKUPS, parts))
-}
 
-/// Shows the remotes, and the uploads and drills that need attention.
-fn remotes(offsite: &OffsiteStatus) -> Markup {
-    let remotes = offsite.remotes.iter().filter_map(|remote| {
-        let it = remote.settings.as_ref()?;
-        let keeps = match it.append_only() {
-            true => "everything".to_owned(),
-            false => format!(
-                "{} last, {} daily, {} weekly, {} monthly",
-                it.keep_last(),
-                it.keep_daily(),
-                it.keep_weekly(),
-                it.keep_monthly()
-            ),
-        };
-        let keeps = if it.read_only() { badge(Severity::Warning, "read-only") } else { name(keeps) };
-        Some([name(&remote.name), message(it.location()), link("nodes", it.node()), keeps])
-    });
-    let failed =
-        Vec::from_iter(offsite.tasks.iter().filter(|it| ["failed", "missed"].contains(&it.status.as_str())));
-    let rows = failed.iter().take(FAILED_ROWS_MAX).map(|it| {
-        [
-            name(&it.kind),
-            name(it.instance()),
-            name(it.remote()),
-            badge(Severity::Bad, &it.status),
-            message(&it.detail),
-        ]
-    });
-    html! {
-        @if !offsite.remotes.is_empty() { (section("Remotes", html! {}, table(["Remote", "Location", "Node", "Keeps"], remotes))) }
-        @if !failed.is_empty() {
-            (section("Failed or overdue", name(counted(failed.len(), "task")), table(["Task", "Instance", "Remote", "Status", "Details"], rows)))
-        }
-    }
+    Ok(Page::live("Backups", Tab::BACKUPS, parts))
 }
 
 fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Markup; 6]> {
@@ -233,9 +190,12 @@ fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Markup; 6]>
         ("tags", &tags),
         ("keep_daily", &daily),
         ("keep_weekly", &weekly),
+        ("projects", &joined(&settings.projects)),
+        ("remote", settings.remote()),
+        ("locked", if settings.locked() { "yes" } else { "" }),
     ];
     Some([
-        name(&schedule.name),
+        html! { (name(&schedule.name)) @if settings.locked() { " " (badge(Severity::Busy, "locked")) } },
         html! { span .name { (counted(schedule.backups.len(), "instance")) @if !tags.is_empty() { " (tags: " (tags) ")" } } },
         html! { (link("nodes", settings.node())) @if let Some(remote) = &settings.remote { " and remote " (remote) } },
         name(format!("{last}{daily} daily, {weekly} weekly")),
@@ -244,10 +204,52 @@ fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Markup; 6]>
     ])
 }
 
+/// Renders the schedules that back an instance up, and those that it may choose.
+pub(super) fn schedules_of(visit: &PageRequest, instance: &InstanceInfo, all: &[ScheduleInfo]) -> Markup {
+    let rows = all.iter().filter_map(|schedule| {
+        let (settings, scheduled) =
+            (schedule.settings.as_ref()?, schedule.backups.iter().find(|it| it.instance == instance.name));
+        let is_offered = settings.projects.as_ref().is_some_and(|it| it.items.contains(&instance.project));
+        let tag = schedule.choice_tag.as_ref().filter(|_| is_offered);
+        let action = match (scheduled, tag) {
+            (None, None) => return None,
+            (None, Some(_)) => Some(JOIN),
+            (Some(_), tag) => tag
+                .filter(|tag| {
+                    instance.tags.contains(tag) && !(settings.locked() && visit.roles().is_restricted())
+                })
+                .map(|_| LEAVE),
+        };
+        let which = [("name", schedule.name.as_str()), ("tag", schedule.choice_tag())];
+        let state = State { scheduled, ..State::default() };
+        let button = action.map(|it| it.button_with(visit, &instance.name, it.title, &which));
+        Some([
+            name(&schedule.name),
+            badge(state.severity(), state.status()),
+            moment(schedule.next_ms),
+            button.unwrap_or_default(),
+        ])
+    });
+    table(["Schedule", "Status", "Next run (UTC)", ""], rows)
+}
+
 pub(super) async fn page(visit: &PageRequest, instance: &str) -> Result<Page, Refusal> {
     let (exports, heading) = (visit.data.backups(Some(instance)).await?, format!("Backups of {instance}"));
-    let content = html! { h1 { (heading) } (rows(visit, exports.iter())) @if exports.is_empty() { p .empty { "No backups." } } };
-    Ok(Page::live(heading, Tab::BACKUPS, vec![("content", content)]))
+    let may_drill = match exports.first() {
+        Some(export) => visit.data.is_allowed(&export.project, "drills").await,
+        None => false,
+    };
+    let content = html! {
+        h1 { (heading) }
+        (rows(visit, exports.iter(), may_drill))
+        @if exports.is_empty() { p .empty { "No backups on the nodes." } }
+        (Box::pin(remotes::backups(visit, instance)).await?)
+    };
+    // A live page would list the remote at each change.
+    Ok(Page {
+        is_live: !visit.has("remote"),
+        ..Page::live(heading, Tab::BACKUPS, vec![("content", content)])
+    })
 }
 
 /// Shows the time of a backup, and says so if it is not what its name suggests.
@@ -274,7 +276,11 @@ pub(super) fn consistency(keyword: &str) -> Markup {
     })
 }
 
-pub(super) fn rows<'a>(visit: &PageRequest, exports: impl Iterator<Item = &'a ExportInfo>) -> Markup {
+pub(super) fn rows<'a>(
+    visit: &PageRequest,
+    exports: impl Iterator<Item = &'a ExportInfo>,
+    may_drill: bool,
+) -> Markup {
     let rows = exports.map(|it| {
         let number = it.generation.as_ref().map(|it| it.number.to_string()).unwrap_or_default();
         let which = [("node", it.node.as_str()), ("generation", &number), ("export", &it.uuid), ("project", &it.project)];
@@ -284,10 +290,12 @@ pub(super) fn rows<'a>(visit: &PageRequest, exports: impl Iterator<Item = &'a Ex
             None => ("plain export".to_owned(), String::new()),
         };
         let buttons = html! {
-            @for (action, label) in [(RESTORE, "Restore"), (VERIFY, "Verify"), (REMOVE, "Remove")] { (action.button_with(visit, &it.instance, label, &which)) }
-            @if let Some(owner) = it.owner.as_ref().filter(|_| it.generation.is_some()) { (DRILL.button_with(visit, owner, "Drill", &which)) }
+            @if let Some(owner) = it.owner.as_ref().filter(|_| it.generation.is_some()) { (RESTORE_IN_PLACE.button_with(visit, owner, RESTORE_IN_PLACE.title, &which)) }
+            @for (action, label) in [(RESTORE, RESTORE.title), (VERIFY, "Verify")] { (action.button_with(visit, &it.instance, label, &which)) }
+            @if let Some(owner) = it.owner.as_ref().filter(|_| may_drill && it.generation.is_some()) { (DRILL.button_with(visit, owner, "Drill", &which)) }
+            (REMOVE.button_with(visit, &it.instance, "Remove", &which))
         };
-        [name(kind), taken(it), link("nodes", &it.node), name(size(it.size_mib)), name(stored), consistency(&it.consistency), buttons]
+        [name(kind), taken(it), link("nodes", &it.node), name(byte_count(it.size_mib.saturating_mul(1 << 20))), name(stored), consistency(&it.consistency), buttons]
     });
     table(["Backup", "Taken (UTC)", "Stored on", "Disks", "Space added", "Consistency", ""], rows)
 }

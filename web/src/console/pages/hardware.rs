@@ -61,7 +61,7 @@ pub(super) fn disks(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     let value = |name| instance.hv_params.iter().find(|it| it.name == name).map_or("", |it| &it.value);
     let drive = [("iso", value("cdrom_image_path")), ("boot", value("boot_order"))];
     let buttons = html! {
-        @if !visit.roles().is_restricted() { (devices::CDROM.button_with(visit, &instance.name, devices::CDROM.title, &drive)) }
+        (devices::CDROM.button_with(visit, &instance.name, devices::CDROM.title, &drive))
         @if !instance.disks.is_empty() { @for action in [devices::ADD_DISK, devices::MOVE_DISKS] { (action.button(visit, &instance.name)) } }
     };
     section("Disks", buttons, table(["Disk", "Size", "Pool", "Replicas", ""], rows))
@@ -87,10 +87,15 @@ pub(super) fn nics(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     let rows = instance.nics.iter().enumerate().map(|(index, nic)| {
         let (index, device) = (index.to_string(), &[("device", nic.uuid.as_str())]);
         let mut params = resolved::<NicParams>(&nic.params).to_map();
-        let mode = params.remove("mode").unwrap_or_else(|| "user mode".to_owned());
-        let params = Vec::from_iter(
-            [mode].into_iter().chain(params.iter().map(|(name, value)| format!("{name} {value}"))),
-        );
+        let is_isolated = params.remove("restrict").is_some_and(|it| it == "True");
+        let mode = match params.remove("mode").filter(|mode| mode != "user") {
+            Some(mode) => mode,
+            None if is_isolated => "isolated".to_owned(),
+            None => "behind NAT".to_owned(),
+        };
+        let params = Vec::from_iter([mode].into_iter().chain(
+            params.iter().map(|(name, value)| format!("{} {value}", words::setting(&format!("nic/{name}")))),
+        ));
         [
             html! { (name(nic.name.as_ref().unwrap_or(&index))) (pending_mark(instance, "nic", &index)) },
             name(&nic.mac),

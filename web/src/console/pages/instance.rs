@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 use muster_client::{
     fields,
+    suggestions::{image_user, ssh_arguments},
     words::text::{counted, size, visible, visible_line},
 };
 use muster_proto::v1::{ExportInfo, FindJobsRequest, InstanceInfo, RestartInfo};
@@ -16,8 +17,9 @@ use crate::{
     answer::Refusal,
     console::{
         actions::{
-            self,
+            self, Action,
             backups::{CLONE, REMOVE_SNAPSHOT, ROLL_BACK},
+            guest_setup::{EDIT_KEYS, MAKE_IMAGE, REINSTALL, RENAME},
             instances::{REMOVE_TAGS, is_protected},
             projects::MOVE_INSTANCE,
         },
@@ -46,10 +48,18 @@ pub(super) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusa
     // Jobs cannot be listed without a majority, and the page is worth having without them.
     let own_jobs = own_jobs.unwrap_or_else(|why| section("History", html! {}, error(&why.explain)));
     let exports = exports?;
-    let all_backups = html! { @if exports.len() > BACKUPS_MAX { a href={ "/console/backups/" (encoded(name)) } { "Show all " (exports.len()) } } };
-    let backups = backups::rows(visit, exports.iter().take(BACKUPS_MAX));
+    let (schedules, may_drill, may_capture) = tokio::join!(
+        data.schedules(),
+        data.is_allowed(&instance.project, "drills"),
+        data.is_allowed(&instance.project, "images")
+    );
+    let all_backups = html! { a href={ "/console/backups/" (encoded(name)) } { "Show all, and off-site" } };
+    let backups = html! {
+        (backups::schedules_of(visit, instance, &schedules.unwrap_or_default()))
+        (backups::rows(visit, exports.iter().take(BACKUPS_MAX), may_drill))
+    };
     let parts = vec![
-        ("state", head(visit, instance)),
+        ("state", head(visit, instance, may_capture)),
         ("facts", about(visit, instance, &exports)),
         (
             "notes",
@@ -61,7 +71,7 @@ pub(super) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusa
         ("nics", hardware::nics(visit, instance)),
         ("agent", agents.get(name).map(hardware::agent).unwrap_or_default()),
         ("snapshots", snapshots(visit, instance)),
-        ("backups", html! { @if !exports.is_empty() { (section("Backups", all_backups, backups)) } }),
+        ("backups", html! { @if !instance.disks.is_empty() { (section("Backups", all_backups, backups)) } }),
         ("jobs", own_jobs),
         ("parameters", hardware::parameters(visit, instance)),
     ];
@@ -85,8 +95,10 @@ pub(super) fn has_real_guest(visit: &PageRequest, instance: &InstanceInfo) -> bo
     fields::is_running(instance) == Some(true) && visit.data.cluster.hypervisor != "fake"
 }
 
-/// Renders the buttons that the instance's state and the user's role allow.
-pub(super) fn buttons(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+/// Renders the buttons that the instance's state and the user's role allow, and those of `more` actions.
+pub(super) fn buttons(visit: &PageRequest, instance: &InstanceInfo, more: &[&'static Action]) -> Markup {
+    let mut offered = [&actions::instances::offered(instance), more].concat();
+    offered.sort_by_key(|action| action.is_harsh);
     html! {
         @if visit.may_change() && has_real_guest(visit, instance) {
             @for (page, label, parameter, absent) in [("screen", "Screen", "vga", "none"), ("terminal", "Console", "serial_console", "False")] {
@@ -95,7 +107,7 @@ pub(super) fn buttons(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
                 }
             }
         }
-        @for action in actions::instances::offered(instance) { (action.button(visit, &instance.name)) }
+        @for action in offered { (action.button(visit, &instance.name)) }
     }
 }
 
@@ -110,13 +122,37 @@ fn running_value<'a>(instance: &'a InstanceInfo, parameter: &str) -> Option<&'a 
         .map(|it| &it.value))
 }
 
-fn head(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+fn head(visit: &PageRequest, instance: &InstanceInfo, may_capture: bool) -> Markup {
     let badges = html! {
         (instance_badge(instance))
         @if is_protected(instance) { (badge(Severity::Busy, "protected")) }
         @if let Some(job) = instance.blocked_by { (badge(Severity::Warning, "locked by a killed job")) (link("jobs", &job.to_string())) }
     };
-    html! { (title(&instance.name, badges)) p .actions { (buttons(visit, instance)) } }
+    let has_disks = !instance.disks.is_empty();
+    let more = [
+        (&RENAME, true),
+        (&EDIT_KEYS, true),
+        (&MAKE_IMAGE, has_disks && may_capture),
+        (&REINSTALL, has_disks && !is_protected(instance)),
+    ];
+    let more = Vec::from_iter(more.into_iter().filter_map(|(action, applies)| applies.then_some(action)));
+    html! { (title(&instance.name, badges)) p .actions { (buttons(visit, instance, &more)) } }
+}
+
+/// Renders the `ssh` command for a guest that cloud-init sets up, or what it lacks.
+fn login(visit: &PageRequest, instance: &InstanceInfo) -> Option<Markup> {
+    let seed = instance.cloud_init.as_ref()?;
+    if seed.ssh_keys.is_empty() && visit.data.cluster.ssh_keys.is_empty() && seed.user_data_bytes == 0 {
+        return text("No SSH key yet. Add one with “Edit SSH keys”.");
+    }
+    let user = image_user(&instance.os);
+    let arguments =
+        instance.nics.iter().find_map(|nic| ssh_arguments(instance, nic, user.unwrap_or("USER")))?;
+    Some(html! {
+        code #ssh { "ssh " (arguments) }
+        @if arguments.starts_with("-p") { small { " on " (instance.primary) } }
+        @if user.is_none() { small { " USER is the image's default user" } }
+    })
 }
 
 fn about(visit: &PageRequest, instance: &InstanceInfo, exports: &[ExportInfo]) -> Markup {
@@ -140,6 +176,7 @@ fn about(visit: &PageRequest, instance: &InstanceInfo, exports: &[ExportInfo]) -
         ("OS", text(&instance.os)),
         ("CD-ROM", cdrom.and_then(|it| text(&it.value))),
         ("IP address", instance.ip.as_ref().and_then(text)),
+        ("Log in", login(visit, instance)),
         ("Uptime", usage::uptime(instance).and_then(text)),
         ("Created (UTC)", Some(moment(instance.created_ms))),
         ("Backup", (!has_backup && !instance.disks.is_empty()).then(|| badge(Severity::Warning, "none"))),
@@ -164,7 +201,7 @@ fn snapshots(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     let rows = instance.snapshots.iter().rev().map(|it| {
         let which = &[("name", it.name.as_str())];
         let buttons = html! {
-            @if !instance.admin_up && !is_protected(instance) { (ROLL_BACK.button_with(visit, &instance.name, ROLL_BACK.title, which)) }
+            @if !is_protected(instance) { (ROLL_BACK.button_with(visit, &instance.name, ROLL_BACK.title, which)) }
             (CLONE.button_with(visit, &instance.name, CLONE.title, &[("snapshot", &it.name)]))
             (REMOVE_SNAPSHOT.button_with(visit, &instance.name, "Remove", which))
         };
@@ -176,6 +213,5 @@ fn snapshots(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
             buttons,
         ]
     });
-    let note = html! { @if instance.admin_up { small { "To roll back, shut the instance down first." } } };
-    section("Snapshots", note, table(["Snapshot", "Taken (UTC)", "Size", "Consistency", ""], rows))
+    section("Snapshots", html! {}, table(["Snapshot", "Taken (UTC)", "Size", "Consistency", ""], rows))
 }

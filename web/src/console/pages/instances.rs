@@ -175,7 +175,7 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
     let menu = |row: &Row<'_>| {
         html! {
             @if row.is_selectable {
-                details .menu { summary aria-label={ "Actions on " (row.instance.name) } { "⋯" } div { (instance::buttons(visit, row.instance)) } }
+                details .menu { summary aria-label={ "Actions on " (row.instance.name) } { "⋯" } div { (instance::buttons(visit, row.instance, &[])) } }
             }
         }
     };

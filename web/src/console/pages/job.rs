@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use muster_client::words::{
     denial::place_text,
-    error_kind, is_deferred, job_title, level,
+    error_kind, is_deferred, level,
     scripts::{merged, outcome_text},
     text::{captured, duration, visible_line},
 };
@@ -17,9 +17,15 @@ use crate::{
     answer::Refusal,
     console::{
         request::PageRequest,
-        ui::{Page, Tab, capitalized, facts, link, message, moment, text, words},
+        ui::{
+            Page, Tab, capitalized, facts, link, message, moment, text,
+            words::{self, job_title},
+        },
     },
 };
+
+/// The job's page has the others.
+const BANNER_WARNINGS_MAX: usize = 3;
 
 pub(super) async fn page(visit: &PageRequest, id: &str) -> Result<Page, Refusal> {
     let job = visit.data.job(id).await?;
@@ -82,12 +88,27 @@ fn state(visit: &PageRequest, job: &Job) -> Markup {
                 ", and the job fails at " (moment(deferral.deadline_ms)) " (UTC)."
             }
         }
-        div .actions { (buttons(visit, job)) }
+        div .actions { (buttons(visit, job)) @if let Some(object) = object(job) { span { "Go to " (object) } } }
         @for undo in job.failed_undos.iter().filter(|undo| !undo.repaired) {
             p .error {
                 "Could not undo: " (visible_line(&place_text(&undo.step, &undo.node))) ": " (visible_line(&undo.error))
                 ". To retry, run " code { "gnt-job repair " (id) }
             }
+        }
+    }
+}
+
+/// Renders the job that a form has submitted, at the top of the page to which the form returned.
+pub(super) async fn banner(visit: &PageRequest, id: &str) -> Markup {
+    let Ok(job) = visit.data.job(id).await else { return html! {} };
+    let warnings = job.log.iter().filter(|line| line.level() == LogLevel::Warning && !line.is_detail);
+    html! {
+        div .card .outcome role="status" {
+            p { (outcome(&job)) " " a href={ "/console/jobs/" (job.id) } { (capitalized(&job_title(&job))) } " " (sentence(&job)) }
+            @if let Some(step) = &job.progress { (progress(step)) }
+            (denial(&job))
+            div .actions { (buttons(visit, &job)) }
+            @for line in warnings.take(BANNER_WARNINGS_MAX) { p .more { (capitalized(&words::log_line(&line.text))) } }
         }
     }
 }
@@ -185,10 +206,12 @@ fn about(job: &Job) -> Markup {
     let parent: Vec<u64> = Some(job.parent_job).filter(|parent| *parent != 0).into_iter().collect();
     facts(vec![
         ("Job", text(job.id.to_string())),
-        ("Object", object(job)),
         ("Project", text(&job.project)),
         ("Submitted by", text(who(job).0)),
-        ("Caller", job.caller.as_ref().and_then(|it| text(format!("{}:{}", it.kind, it.name)))),
+        (
+            "Authenticated by",
+            job.caller.as_ref().and_then(|it| text(format!("{} ({})", words::credential(&it.kind), it.name))),
+        ),
         ("Submitted from", job.caller.as_ref().and_then(|it| text(&it.address))),
         ("Submitted via", who(job).1.and_then(|service| text(format!("a service running as {service}")))),
         ("Reason", text(&job.reason)),

@@ -1,7 +1,7 @@
 //! Lists of jobs: all of them, those of one batch, and those that a hook has deferred.
 
 use maud::{Markup, html};
-use muster_client::words::{is_deferred, job_title, status, text::counted};
+use muster_client::words::{is_deferred, status, text::counted};
 use muster_proto::v1::{FindJobsRequest, Job, JobStatus};
 
 use super::job_status::{buttons, is_going, outcome, script_words, sentence, who};
@@ -12,7 +12,8 @@ use crate::{
         request::PageRequest,
         ui::{
             Column, List, Order, Page, Severity, Tab, badge, capitalized, message, moment, name, table,
-            title, words,
+            title,
+            words::{self, job_title},
         },
     },
 };

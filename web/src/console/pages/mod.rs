@@ -2,7 +2,7 @@
 
 mod access;
 mod attention;
-mod audit;
+pub(crate) mod audit;
 mod backups;
 mod balance;
 mod hardware;
@@ -25,6 +25,7 @@ mod pools;
 mod problems;
 mod projects;
 mod remedies;
+mod remotes;
 mod routes;
 mod search;
 mod silences;

@@ -7,7 +7,8 @@ use muster_proto::v1::TargetInfo;
 use crate::{
     answer::Refusal,
     console::{
-        request::PageRequest,
+        actions::targets::{KINDS, PATH},
+        request::{PageRequest, address},
         ui::{Page, Severity, Tab, badge, message, moment, name, table},
     },
 };
@@ -16,11 +17,12 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     let targets = visit.data.targets().await?;
     let content = html! {
         h1 { "Notifications" }
+        p .actions { @for kind in KINDS { a .button href=(address(PATH, &[("kind", kind)])) { "Add " (kind) " target" } } }
         (table(["Target", "State", "Kind", "Settings", "Last delivery (UTC)", ""], targets.iter().map(row)))
         p .more {
             @if targets.is_empty() { "No targets, so no mail or webhook reports a problem. " }
             @else { "The states cover the time since this master started. " }
-            "Add and change targets with " code { "gnt-cluster notify" } "."
+            "Further settings are in " code { "gnt-cluster notify" } "."
         }
     };
     Ok(Page::live("Notifications", Tab::PROBLEMS, vec![("targets", content)]))
@@ -41,6 +43,13 @@ fn row(target: &TargetInfo) -> [Markup; 6] {
         name(&target.kind),
         message(&settings.join(", ")),
         target.delivered_ms.map(moment).unwrap_or_default(),
-        html! { form method="post" action="/console/test-target" { button name="name" value=(target.name) { "Test" } } },
+        html! {
+            form method="post" action="/console/test-target" {
+                input type="hidden" name="name" value=(target.name);
+                button { "Test" } " "
+                a .button href=(address(PATH, &[("kind", &target.kind), ("name", &target.name), ("exists", "yes")])) { "Edit" } " "
+                button .danger formaction="/console/remove-target" { "Remove" }
+            }
+        },
     ]
 }

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use muster_client::{Master, ask, words::text::counted};
 use muster_host::wall_clock_ms;
 use muster_proto::v1::{
-    ClusterCapacity, ClusterStatus, Job, JobStatus, ListPendingRequest, NodeInfo, PendingNode,
+    ClusterCapacity, ClusterStatus, ErrorKind, Job, JobStatus, ListPendingRequest, NodeInfo, PendingNode,
 };
 
 use super::{attention, jobs, map, problems, projects};
@@ -22,6 +22,7 @@ use crate::{
 const RECENT_MS: u64 = 24 * 3600 * 1000;
 const FAILED_MAX: usize = 5;
 const ACTIVE_MAX: usize = 20;
+const INSTANCES_MAX: usize = 20;
 const PROJECTS_MAX: usize = 10;
 
 pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
@@ -56,7 +57,11 @@ pub(super) async fn of_projects(visit: &PageRequest) -> Result<Page, Refusal> {
         return Ok(Page::still("No access yet", Tab::OVERVIEW, content));
     }
     let data = &visit.data;
-    let (all, status, jobs) = tokio::try_join!(data.projects(), data.status(), data.unsuccessful_jobs())?;
+    let (all, status, jobs, instances) =
+        tokio::try_join!(data.projects(), data.status(), data.unsuccessful_jobs(), data.instances())?;
+    let more = html! { @if instances.len() > INSTANCES_MAX { a href=(Tab::INSTANCES.path) { "Show all " (instances.len()) } } };
+    let instances =
+        section("Instances", more, status::instance_table(&instances[..instances.len().min(INSTANCES_MAX)]));
     let (active, failed) = active_and_failed(&jobs);
     let summaries = html! {
         @for project in all.iter().take(PROJECTS_MAX) { (projects::summary(visit, project)) }
@@ -66,6 +71,7 @@ pub(super) async fn of_projects(visit: &PageRequest) -> Result<Page, Refusal> {
         ("state", title(&data.cluster.name, problems::health(&status))),
         ("findings", attention::render(visit, &status)),
         ("projects", summaries),
+        ("instances", instances),
         ("jobs", some_jobs("Jobs running or waiting", &active, ACTIVE_MAX)),
         ("failed", some_jobs("Failed in the last 24 hours", &failed, FAILED_MAX)),
     ];
@@ -75,6 +81,9 @@ pub(super) async fn of_projects(visit: &PageRequest) -> Result<Page, Refusal> {
 fn active_and_failed(jobs: &[Job]) -> (Vec<&Job>, Vec<&Job>) {
     let since = wall_clock_ms().saturating_sub(RECENT_MS);
     let failed = jobs.iter().filter(|job| job.status() == JobStatus::Error && job.ended_ms > Some(since));
+    // A refused request has changed nothing, and its sender has been told.
+    let failed =
+        failed.filter(|job| job.error.as_ref().is_none_or(|error| error.kind() != ErrorKind::Refused));
     (jobs.iter().filter(|job| job.ended_ms.is_none()).collect(), failed.collect())
 }
 

@@ -31,6 +31,9 @@ const VCPUS: Resource = Resource { title: "vCPUs", amount: |it| it.vcpus, ..INST
 const MEMORY: Resource = Resource { title: "Memory", amount: |it| it.memory_mib, format: size };
 const DISK: Resource = Resource { title: "Disk", amount: |it| it.disk_mib, format: size };
 
+const IMAGES: Resource = Resource { title: "Own images", amount: |it| it.image_mib, format: size };
+const BACKUPS: Resource = Resource { title: "Unscheduled backups", amount: |it| it.backup_mib, format: size };
+
 impl Resource {
     fn used(&self, project: &ProjectInfo) -> u64 {
         project.used.and_then(self.amount).unwrap_or(0)
@@ -87,7 +90,8 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
 fn quota(project: &ProjectInfo) -> Markup {
     html! {
         @if !project.description.is_empty() { p .more { (visible_line(&project.description)) } }
-        div .tiles { @for resource in [INSTANCES, VCPUS, MEMORY, DISK] { div { (resource.title) (resource.render(project)) } } }
+        @let stored = [IMAGES, BACKUPS].into_iter().filter(|it| it.used(project) > 0 || project.quota.and_then(it.amount).is_some());
+        div .tiles { @for resource in [INSTANCES, VCPUS, MEMORY, DISK].into_iter().chain(stored) { div { (resource.title) (resource.render(project)) } } }
     }
 }
 
@@ -120,11 +124,13 @@ pub(super) async fn page(visit: &PageRequest, wanted: &str) -> Result<Page, Refu
         ("Storage pools", &project.pools),
         ("Images", &project.images),
         ("Node groups", &project.node_groups),
+        ("Remotes", &project.remotes),
+        ("Drills and own images", &project.abilities),
     ];
     let allowed = facts(allowed.map(|(label, names)| (label, text(allowed_text(names.as_ref())))).into());
     let mut parts =
         vec![("state", head), ("quota", quota(&project)), ("facts", section("May use", html! {}, allowed))];
-    if visit.role.is_admin() {
+    if visit.role.is_admin() || visit.roles().administered.contains(&project.name) {
         let grants = visit.data.access().await?.grants;
         let rows = access::grants(visit, grants.iter().filter(|grant| grant.project() == name));
         let add = ADD_GRANT.button_with(visit, "", ADD_GRANT.title, &[("project", name)]);

@@ -61,7 +61,11 @@ impl Pages {
         }
         let busy = |_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many page requests; try again");
         let _turn = timeout(TURN_LIMIT, self.turns.acquire()).await.map_err(busy)?;
-        route(visit, path).await
+        let mut page = route(visit, path).await?;
+        if let Some(id) = visit.text(actions::SUBMITTED) {
+            page.parts.insert(0, ("outcome", Box::pin(job::banner(visit, &id)).await));
+        }
+        Ok(page)
     }
 }
 
@@ -73,6 +77,7 @@ fn route<'a>(visit: &'a PageRequest, path: &'a [&'a str]) -> BoxFuture<'a, Resul
         ["problems"] => async { problems::page(&visit.on_cluster()).await }.boxed(),
         ["silence"] => async { silences::page(visit) }.boxed(),
         ["notifications"] => notifications::page(visit).boxed(),
+        ["target"] => async { actions::targets::page(visit, None) }.boxed(),
         ["projects"] => projects::list(visit).boxed(),
         ["projects", name] => projects::page(visit, name).boxed(),
         ["access"] => access::page(visit).boxed(),
@@ -86,7 +91,8 @@ fn route<'a>(visit: &'a PageRequest, path: &'a [&'a str]) -> BoxFuture<'a, Resul
         ["pools"] => pools::list(visit).map(Ok).boxed(),
         ["pools", name] => pools::page(visit, name).map(Ok).boxed(),
         ["images"] => images::page(visit).boxed(),
-        ["upload-image"] => async { images::upload_page(visit) }.boxed(),
+        ["upload-image"] => images::upload_page(visit).boxed(),
+        ["import-ova"] => actions::ova::page(visit).boxed(),
         ["search"] => search::page(visit).boxed(),
         ["help", ..] => async { help::page(&path[1..]) }.boxed(),
         ["backups"] => backups::list(visit).boxed(),

@@ -1,7 +1,6 @@
 //! The results of the search box. Each kind of object is queried with the user's own credential.
 
 use maud::{Markup, html};
-use muster_client::words::job_title;
 use muster_core::search::Search;
 use muster_proto::v1::{FindJobsRequest, InstanceInfo};
 
@@ -10,7 +9,7 @@ use crate::{
     answer::Refusal,
     console::{
         request::{PageRequest, address},
-        ui::{Page, Tab, error, link, message, name, section, status, table, tags},
+        ui::{Page, Tab, error, link, message, name, section, status, table, tags, words::job_title},
     },
 };
 

@@ -1,8 +1,11 @@
 //! Plain words for the field names and statuses that the command line takes from Ganeti.
 
 use muster_client::words::text::size;
+use muster_proto::v1::Job;
 
 use super::status;
+
+const UUID_CHARS: usize = 36;
 
 /// Names a field such as `be/maxmem`, `hv/boot_order` or `disk.size/0`.
 pub(crate) fn setting(field: &str) -> String {
@@ -14,6 +17,12 @@ pub(crate) fn setting(field: &str) -> String {
         ("be", "vcpus") => "vCPUs",
         ("hv", "cdrom_image_path") => "CD-ROM",
         ("hv", "cdrom2_image_path") => "second CD-ROM",
+        ("hv", "cpu_type") => "CPU type",
+        ("be", "vcpus_ceiling") => "vCPU ceiling",
+        ("hv", "tpm") => "TPM",
+        ("nic", "ssh_port") => "SSH port",
+        ("nic", "vlan") => "VLAN",
+        ("nic", _) if key.parse::<u32>().is_err() => key,
         ("", "cloud_init") => "cloud-init",
         ("os", _) => return format!("OS parameter {key}"),
         ("disk", _) => &format!("disk {key} {part}"),
@@ -21,6 +30,22 @@ pub(crate) fn setting(field: &str) -> String {
         _ => key,
     };
     name.trim_end().replace('_', " ")
+}
+
+/// Returns a job's title. The console says "backup" where Ganeti's commands say "export".
+pub(crate) fn job_title(job: &Job) -> String {
+    let title = muster_client::words::job_title(job);
+    title.strip_prefix("export of ").map_or(title.clone(), |rest| format!("backup of {rest}"))
+}
+
+/// Names the kind of a caller's credential.
+pub(crate) fn credential(kind: &str) -> &str {
+    match kind {
+        "password" => "login",
+        "token" => "API token",
+        "oidc" => "single sign-on",
+        other => other,
+    }
 }
 
 /// Formats the value of a field, with its unit.
@@ -45,13 +70,38 @@ pub(crate) fn request(parameters: &str) -> String {
             });
             Vec::from_iter(pairs).join(", ")
         }
+        Some((family @ ("disks" | "nics"), list)) => {
+            device_change(family, list).unwrap_or_else(|| item.to_owned())
+        }
+        Some(("by", amount)) if parameters.contains("absolute yes") => format!("to {amount}"),
+        Some(("absolute" | "hotplug", _)) => String::new(),
+        // People know a device or a backup by the start of its UUID at best.
+        Some((kind @ ("disk" | "backup"), uuid)) if uuid.len() == UUID_CHARS => format!("{kind} {uuid:.8}"),
         _ => item.to_owned(),
     });
-    Vec::from_iter(reworded).join(", ")
+    Vec::from_iter(reworded.filter(|item| !item.is_empty())).join(", ")
 }
 
-/// Rewords the fields in a job's warning about pending changes.
+/// Rewords a single change such as `-1:add,size=1024`.
+fn device_change(family: &str, change: &str) -> Option<String> {
+    let (device, list) = change.split_once(':').filter(|_| !change.contains([' ', '\\']))?;
+    let (verb, values) = list.split_once(',').unwrap_or((list, ""));
+    let kind = if family == "disks" { "disk" } else { "NIC" };
+    let values = values
+        .split(',')
+        .filter_map(|pair| pair.split_once('='))
+        .map(|(key, given)| format!(", {key} {}", value(&format!("disk.{key}/0"), given)));
+    let which = if verb == "add" { String::new() } else { format!(" {device:.8}") };
+    ["add", "remove", "modify"]
+        .contains(&verb)
+        .then(|| format!("{verb} {kind}{which}{}", String::from_iter(values)))
+}
+
+/// Rewords a job's warnings that name flags or fields.
 pub(crate) fn log_line(text: &str) -> String {
+    if text.contains("--ssh-key FILE") {
+        return "nobody can log in to the guest yet: add a key with “Edit SSH keys”".to_owned();
+    }
     match text.split_once("): ").filter(|_| text.starts_with("these changes take effect")) {
         Some((start, fields)) => {
             format!("{start}): {}", Vec::from_iter(fields.split(", ").map(setting)).join(", "))
@@ -84,6 +134,11 @@ mod tests {
         assert_eq!(
             request("be maxmem=3072,vcpus=2, hv cdrom_image_path=, os debian"),
             "memory 3.0G, vCPUs 2, CD-ROM none, os debian"
+        );
+        assert_eq!(request("disks -1:add,size=71680"), "add disk, size 70.0G");
+        assert_eq!(
+            request("absolute yes, by 2.0G, disk 64314682-0000-4000-8000-000000000000"),
+            "to 2.0G, disk 64314682"
         );
         assert_eq!(request(r"hv kernel_args=a\,b_c=1"), r"hv kernel_args=a\,b_c=1");
         assert_eq!(
