@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{allowed_directory, prints, write};
 use crate::{
-    harness::guests::{booted, cluster, has_status, machines, said},
+    harness::guests::{booted, cluster, has_status, machines, monitor, qmp, said},
     web::{browser::Browser, serve},
 };
 
@@ -12,7 +12,7 @@ const SECTOR_BYTES: usize = 2048;
 const BOOTED: &str = "BOOTED-FROM-CD";
 
 /// Builds the parts of an ISO image that a BIOS reads, with code that prints [`BOOTED`] on the serial port.
-fn iso() -> Vec<u8> {
+pub(crate) fn iso() -> Vec<u8> {
     let mut code = vec![0xba, 0xf8, 0x03]; // mov dx, 0x3f8
     code.extend(BOOTED.bytes().flat_map(|byte| [0xb0, byte, 0xee])); // mov al, BYTE; out dx, al
     code.extend([0xfa, 0xf4]); // cli; hlt
@@ -140,7 +140,7 @@ fn an_uploaded_iso_boots_and_follows_its_guest() {
         ("secondary", "node3"),
     ]);
     prints(&cluster, 2, BOOTED);
-    cluster.ok("instance migrate -f web1");
+    browser.act("instances/web1", "Migrate", &[]);
     assert_eq!(cluster.instance("web1").primary, "node3");
     cluster
         .gnt("os remove installer")
@@ -150,6 +150,37 @@ fn an_uploaded_iso_boots_and_follows_its_guest() {
     browser.press("Change CD-ROM");
     browser.confirm(&[("iso", ""), ("boot", "disk")]);
     cluster.ok("os remove installer");
-    cluster.gnt("instance migrate -f web1").exits(1).says(&["lacks the ISO image installer"]);
+    cluster.ok("instance migrate -f web1");
     has_status(&cluster, "web1", "running");
+}
+
+#[test]
+fn a_member_changes_the_disc_of_a_running_guest_which_then_migrates() {
+    let cluster = cluster(2);
+    let image = cluster.dir().join("installer.iso");
+    write(&image, &iso(), 0o600);
+    cluster.ok(&format!("os add installer {}", image.display()));
+    cluster.ok(&format!("os add other {}", image.display()));
+    let shop = crate::teams::Member::team(&cluster, "shop", "--images installer");
+    cluster.ok("instance add -t mirror -n node1:node2 -s 16M -m 96M -o none --no-nics --project shop web1");
+    prints(&cluster, 1, "No bootable device");
+    let discs = |node| {
+        let drives = qmp(&monitor(&cluster, node, "web1"), "query-block", serde_json::json!({})).unwrap();
+        let drives = drives.as_array().or(drives["return"].as_array()).unwrap().iter();
+        drives
+            .filter(|it| it["removable"] == true && it["inserted"].is_object() && it["tray_open"] == false)
+            .count()
+    };
+    assert_eq!(discs(1), 0);
+    shop.refused("instance modify -H cdrom_image_path=other web1", "other");
+    shop.refused(&format!("instance modify -H cdrom_image_path={} web1", image.display()), "");
+    for (disc, count) in [("installer", 1), ("", 0), ("installer", 1)] {
+        shop.ok(&format!("instance modify -H cdrom_image_path={disc} web1")).does_not_say("next start");
+        assert_eq!(discs(1), count);
+    }
+    cluster.ok("instance migrate -f web1");
+    assert_eq!(discs(2), 1);
+    shop.ok("instance modify -H cdrom_image_path= web1");
+    cluster.ok("instance migrate -f web1");
+    assert_eq!(discs(1), 0);
 }

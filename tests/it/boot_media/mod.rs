@@ -1,6 +1,6 @@
 //! Real guests with UEFI, CD-ROM drives, seeds, VNC ports and user-mode networking.
 
-mod cdrom;
+pub(crate) mod cdrom;
 mod microsoft_cas;
 mod restart_check;
 mod seed;

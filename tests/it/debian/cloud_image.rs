@@ -14,9 +14,13 @@ use super::{
     lab::{self, booted, in_guest, slowly},
     vendor_forms,
 };
-use crate::harness::{
-    cluster::{Cluster, wait_for},
-    guests,
+use crate::{
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests,
+    },
+    teams_web::add_user,
+    web::{browser::Browser, serve},
 };
 
 const USER_DATA: &str = "#cloud-config\nruncmd:\n  - echo ran >>/var/tmp/first-boot\n";
@@ -111,6 +115,26 @@ mod long {
         let entries = ask("sudo efibootmgr");
         let current = entries.lines().find_map(|line| line.strip_prefix("BootCurrent: ")).unwrap();
         assert!(entries.contains(&format!("Boot{current}* Survivor")), "{entries}");
+    }
+
+    #[test]
+    fn the_consoles_defaults_and_a_pasted_key_give_a_member_a_login() {
+        let Some(files) = lab::guest_files() else { return };
+        let cluster = lab::cluster(1, None, &[]);
+        slowly(&cluster, &format!("os add debian13 {}", files.join("debian.qcow2").display()));
+        cluster.ok("project add shop --networks lan");
+        add_user(&cluster, "ann", "--project shop --role operator");
+        let web = serve(&cluster, "");
+        let Some(browser) = Browser::logged_in(&web, "ann") else { return };
+        let key = fs::read_to_string(cluster.dir().join("id_ed25519.pub")).unwrap();
+        browser.act("images", "Create instance", &[("name", "web1"), ("ssh_key", key.trim())]);
+        browser.visit("instances/web1");
+        browser.see(&["ssh debian@192.0.2.2"]);
+        booted(&cluster, 1, "web1");
+        assert_eq!(
+            in_guest(&cluster, "web1", "echo $USER@$(hostname -I | cut -d ' ' -f 1)"),
+            "debian@192.0.2.2"
+        );
     }
 
     #[test]

@@ -28,48 +28,55 @@ enum Rule {
     /// Reads or uses an object of the owner.
     Read,
     Use,
+    /// For the operators of a project that may have its own images.
+    Upload,
+    /// For the operators of any project. The request must then name an object of theirs.
+    Operators,
     ClusterReader,
     /// For the cluster's operators, admins, gateways or daemons.
     Closed,
 }
 
 /// Methods, and services that are only for daemons.
-const RULES: [(Rule, &str); 7] = [
+const RULES: [(Rule, &str); 9] = [
+    (Rule::Upload, "CheckImageName UploadImage"),
+    (Rule::Operators, "ListRemoteBackups DiscardUpload"),
     (Rule::Enrolment, "Enrol Collect"),
     (Rule::Authenticated, "GetCaller ListProjects ListAccess Logout"),
     (
         Rule::Listing,
         "GetCluster ListInstances ListExports ListNetworks ListGroups ListPools ListNodeOses \
          ListTags WatchCluster SummarizeInstances FindInstances FindJobs FindExports ListJobs \
-         GetStatus WatchEvents",
+         GetStatus WatchEvents ListSchedules GetOffsiteStatus",
     ),
     (Rule::Read, "GetJob FollowJob"),
     (Rule::Use, "Submit Preview PlanChange CancelJob RetryJob InstanceConsole InstanceScreen GetInstanceLog"),
     (
         Rule::ClusterReader,
         "GetQueue ListJobFilters GetWatcher CompareWithNodes PlanBalance GetCapacity ExportState \
-         ListNodes ListNodeHooks Explain Verify SummarizeNodes ListSchedules GetMetrics \
-         DiffHookSets ListHookRuns GetLoginMethods GetOffsiteStatus",
+         ListNodes ListNodeHooks Explain Verify SummarizeNodes GetMetrics \
+         DiffHookSets ListHookRuns GetLoginMethods",
     ),
     (
         Rule::Closed,
         "CreateToken ListPending RejectPending ArchiveJobs SetQueue PutJobFilter DeleteJobFilter \
-         SetWatcher Backup ExportKeys RunCommand CopyFile CheckImageName UploadImage PlanOvfImport \
-         DiscardUpload SyncHookSet RunAgain ListHookCases Rehearse RehearseLoss EndSessions SearchAudit \
+         SetWatcher Backup ExportKeys RunCommand CopyFile PlanOvfImport \
+         SyncHookSet RunAgain ListHookCases Rehearse RehearseLoss EndSessions SearchAudit \
          BeginOidcLogin Login ReportLogin ReportCertificate Health ServerReflection MasterService \
          AgentService HookService NodeService HostShutdownService NodeImageService \
          TransferService NodeCommandService NotificationService AddSilence RemoveSilence \
-         ListRemoteBackups StoreRemoteSecrets CheckOidc",
+         StoreRemoteSecrets CheckOidc",
     ),
 ];
 
-const TEAM_OPERATIONS: &str = "BACKUP_EXPORT BACKUP_REMOVE BACKUP_VERIFY INSTANCE_ADD INSTANCE_GROW_DISK INSTANCE_MODIFY \
+const TEAM_OPERATIONS: &str = "BACKUP_DRILL BACKUP_UPLOAD INSTANCE_RESTORE OS_ADD OS_CAPTURE OS_REMOVE \
+    BACKUP_EXPORT BACKUP_REMOVE BACKUP_VERIFY INSTANCE_ADD INSTANCE_GROW_DISK INSTANCE_MODIFY \
     INSTANCE_APPLY INSTANCE_MULTI_ALLOC INSTANCE_REBOOT INSTANCE_REBUILD INSTANCE_REINSTALL \
     INSTANCE_REMOVE INSTANCE_RENAME INSTANCE_ROLLBACK INSTANCE_SHUTDOWN \
     INSTANCE_SNAPSHOT INSTANCE_SNAPSHOT_REMOVE INSTANCE_START TAGS_DEL TAGS_SET";
 const OTHER_OPERATIONS: &str = "ADD_NODE BACKUP_SCHEDULE_ADD BACKUP_SCHEDULE_MODIFY BACKUP_SCHEDULE_REMOVE \
-    BACKUP_DRILL BACKUP_UPLOAD BACKUP_REMOTE_ADD BACKUP_REMOTE_CHECK BACKUP_REMOTE_MODIFY \
-    BACKUP_REMOTE_PRUNE BACKUP_REMOTE_REMOVE BACKUP_REMOTE_SAVE BACKUP_RESTORE_SITE INSTANCE_RESTORE \
+    LOGIN_POLICY_SET BACKUP_REMOTE_ADD BACKUP_REMOTE_CHECK BACKUP_REMOTE_MODIFY \
+    BACKUP_REMOTE_PRUNE BACKUP_REMOTE_REMOVE BACKUP_REMOTE_SAVE BACKUP_RESTORE_SITE \
     CERTIFICATES_RENEW CLIENT_CERTIFICATE_REVOKE CLIENT_CERTIFICATE_SIGN \
     CLUSTER_BALANCE CLUSTER_DESTROY CLUSTER_MODIFY CLUSTER_RECONCILE CLUSTER_RENAME \
     CLUSTER_ROLL CLUSTER_VERIFY GANETI_CLUSTER_IMPORT GANETI_FINISH GANETI_GIVE_BACK \
@@ -81,7 +88,7 @@ const OTHER_OPERATIONS: &str = "ADD_NODE BACKUP_SCHEDULE_ADD BACKUP_SCHEDULE_MOD
     MASTER_FAILOVER NETWORK_ADD NETWORK_CONNECT NETWORK_DISCONNECT NETWORK_MODIFY \
     NETWORK_REMOVE NETWORK_RENAME NODE_EVACUATE NODE_FAILOVER NODE_FENCE \
     NODE_MAINTENANCE NODE_MIGRATE NODE_MODIFY NODE_RECOVER NODE_REJOIN NODE_ROLL \
-    OIDC_SET OS_ADD OS_MODIFY OS_REMOVE PROJECT_ADD PROJECT_MODIFY PROJECT_REMOVE \
+    OIDC_SET OS_MODIFY PROJECT_ADD PROJECT_MODIFY PROJECT_REMOVE \
     REMOVE_NODE STORAGE_ADD STORAGE_MODIFY STORAGE_REMOVE TOKEN_ADD TOKEN_REMOVE \
     NETWORK_APPLY USER_ADD USER_MODIFY USER_REMOVE";
 
@@ -95,7 +102,11 @@ fn callers(cluster: &Cluster) -> [String; 5] {
     cluster.ok("network add --network 10.67.0.0/24 shared");
     cluster.ok("network connect shared -N mode=bridged,link=br0");
     cluster.ok("group add crimson-group");
-    let owner = Member::team(cluster, MARKER, "--networks crimson-net,shared --description crimson-text");
+    let owner = Member::team(
+        cluster,
+        MARKER,
+        "--networks crimson-net,shared --description crimson-text --allow all --remotes all",
+    );
     let other = Member::team(cluster, "blue", "--networks shared --node-groups default");
     other.ok(&format!("{ADD} --net 0:network=shared,ip=pool blue1"));
     cluster.script(1, "instance-add-post.d", "10-tell", "echo crimson-output");
@@ -104,6 +115,10 @@ fn callers(cluster: &Cluster) -> [String; 5] {
             "{ADD} --net 0:network=shared,ip=pool --tags crimson-tag --reason crimson-reason {name}"
         ));
     }
+    std::fs::write(cluster.dir().join("disk.raw"), [1; 1 << 16]).unwrap();
+    owner.ok(&format!("os add crimson.base {}/disk.raw", cluster.dir().display()));
+    cluster.ok(&format!("backup remote add --new-key {0}/key vault {0}/repo", cluster.dir().display()));
+    owner.ok("backup export -n node2 --incremental web1");
     owner.ok("instance snapshot create crimson1 crimson-snapshot");
     for name in ["crimson1", "web1", "mail1"] {
         owner.ok(&format!("backup export -n node2 {name}"));
@@ -164,10 +179,14 @@ fn every_method_follows_its_rule_and_shows_nothing_of_another_project() {
             Rule::Read | Rule::Use if service == "JobService" => {
                 v1::GetJobRequest { id: job }.encode_to_vec()
             }
+            Rule::Upload => named("crimson.new"),
             Rule::Read | Rule::Use => named("web1"),
-            Rule::Enrolment | Rule::Authenticated | Rule::Listing | Rule::ClusterReader | Rule::Closed => {
-                Vec::new()
-            }
+            Rule::Enrolment
+            | Rule::Authenticated
+            | Rule::Listing
+            | Rule::Operators
+            | Rule::ClusterReader
+            | Rule::Closed => Vec::new(),
         };
         let (found, answers) = admitted(&port, &tokens, path, &message);
         let expected = match rule {
@@ -175,7 +194,8 @@ fn every_method_follows_its_rule_and_shows_nothing_of_another_project() {
             Rule::Authenticated => [false, true, true, true, true],
             Rule::Listing => [false, false, true, true, true],
             Rule::Read => [false, false, true, false, true],
-            Rule::Use => [false, false, false, false, true],
+            Rule::Use | Rule::Upload => [false, false, false, false, true],
+            Rule::Operators => [false, false, false, true, true],
             Rule::ClusterReader => [false, false, true, false, false],
             Rule::Closed => [false; 5],
         };
@@ -209,6 +229,9 @@ fn operations() -> Vec<Op> {
     let own = [
         ops::InstanceMultiAlloc::new(vec![add.clone()]).into(),
         add.into(),
+        ops::BackupDrill::new(label("web1")).into(),
+        ops::BackupUpload::new(label("web1"), label("vault")).into(),
+        ops::OsRemove { name: label("crimson.base"), project: None }.into(),
         ops::InstanceRebuild { reinstall: ops::InstanceReinstall::new(label("web1")), start: true }.into(),
         ops::TagsSet { object: object.clone(), tags: tags.clone() }.into(),
         ops::TagsDel { object, tags }.into(),
@@ -217,6 +240,11 @@ fn operations() -> Vec<Op> {
     for op in &mut all {
         if let Op::InstanceAdd(add) = op {
             add.project = Some(label(MARKER));
+        } else if let Op::OsAdd(ops::OsAdd { project, .. })
+        | Op::OsRemove(ops::OsRemove { project, .. })
+        | Op::OsCapture(ops::OsCapture { project, .. }) = op
+        {
+            *project = Some(label(MARKER));
         } else if let Op::InstanceApply(apply) = op {
             apply.description.project = Some(label(MARKER));
         } else if let Op::InstanceMultiAlloc(batch) = op {

@@ -3,10 +3,13 @@
 mod audit;
 mod confinement;
 mod credentials;
+mod fairness;
 mod matrix;
+mod members;
 mod quotas;
 mod raw;
 mod results;
+mod self_service;
 
 use std::process::Command;
 

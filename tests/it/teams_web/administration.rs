@@ -12,7 +12,7 @@ use crate::{
 #[track_caller]
 fn confirm(cluster: &Cluster, web: &Web, client: &Client, path: &str, values: &str) {
     let reply = client.post(web, &format!("/console/{path}"), values);
-    let job = cluster.job_end(reply.between("location: /console/jobs/", "\r").parse().unwrap());
+    let job = cluster.job_end(reply.between("?submitted=", "\r").parse().unwrap());
     assert_eq!(job.status(), JobStatus::Success, "{path}: {:?}", job.error);
 }
 
@@ -48,7 +48,17 @@ fn an_admin_sets_up_a_team_whose_user_manages_tokens_and_password() {
     ci.get(&web, "/2/instances").has("web1");
     confirm(&cluster, &web, &ann, "remove-token", "user=ann&name=ci");
     ci.get(&web, "/2/instances").is(401);
-    confirm(&cluster, &web, &ann, "set-password", "user=ann&password=+hunter2&repeated=+hunter2");
+    for present in ["", "wrong"] {
+        let form = format!("user=ann&present_password={present}&password=x&repeated=x");
+        ann.post(&web, "/console/set-password", &form).is(400).has("the present password is wrong");
+    }
+    confirm(
+        &cluster,
+        &web,
+        &ann,
+        "set-password",
+        "user=ann&present_password=ann&password=+hunter2&repeated=+hunter2",
+    );
     assert!(ann.get(&web, "/console").asks_for_login());
     Client::default().post(&web, "/console/login", "name=ann&password=+hunter2").is(303);
     boss.post(&web, "/console/end-sessions", "subject=ann").has("ended=").lacks("ended=0");
@@ -58,6 +68,11 @@ fn an_admin_sets_up_a_team_whose_user_manages_tokens_and_password() {
     let audit = |search: &str| boss.get(&web, &format!("/console/audit?{search}"));
     wait_for("the audit entry", || audit("user=ann&since=2020-01-01").text.contains("OP_TOKEN_ADD"));
     audit("").has("OP_PROJECT_ADD").lacks("hunter2").lacks("argon2").lacks(&token);
+    boss.get(&web, "/console/audit.csv?user=ann")
+        .is(200)
+        .has("text/csv")
+        .has("\"OP_TOKEN_ADD\"")
+        .lacks("OP_PROJECT_ADD");
     audit("before=2").has("Newest").lacks("OP_PROJECT_ADD");
     audit("until=2020-01-01").has("No entries");
     audit("until=soon").is(400);

@@ -7,13 +7,15 @@ mod notes;
 mod problems;
 mod providers;
 mod routes;
+mod second_factor;
 mod sessions;
 mod single_sign_on;
+mod tasks;
 
 use crate::harness::cluster::{Cluster, start};
 
 /// Adds a stored user whose password is its name, with a grant such as `--role reader`.
-fn add_user(cluster: &Cluster, name: &str, grant: &str) {
+pub(crate) fn add_user(cluster: &Cluster, name: &str, grant: &str) {
     start(cluster.gnt_command(&["user", "add", name, "--password-stdin"]), &format!("{name}\n"))
         .finish()
         .exits(0);

@@ -92,6 +92,10 @@ impl Rule {
         let is_hidden = reply.status == 409
             && user == "blueuser"
             && ["there is no ", "has no export"].iter().any(|words| reply.text.contains(words));
+        // An empty body is no descriptor.
+        if is_allowed && (self.method, self.pattern) == ("POST", "/console/import-ova") {
+            return reply.status == 400;
+        }
         let statuses: &[u16] = if is_allowed { &[101, 200, 303, 409] } else { &[403, 404] };
         statuses.contains(if is_hidden { &404 } else { &reply.status }) && !reply.asks_for_login()
     }
@@ -229,6 +233,12 @@ fn a_project_operator_has_buttons_for_that_project_and_no_dead_link() {
             assert_eq!(links.contains(&format!("/console/{path}")), is_linked, "{user}: {path}");
         }
         let form = Client::logged_in(&web, user).get(&web, "/console/new-instance");
-        form.has("name=\"be.vcpus\"").lacks("name=\"primary\"").lacks("nic.link").lacks("hv.kernel_path");
+        form.has("name=\"be.minmem\"")
+            .lacks("be.vcpus\"")
+            .lacks("Ceph")
+            .lacks("Ganeti does not")
+            .lacks("name=\"primary\"")
+            .lacks("nic.link")
+            .lacks("hv.kernel_path");
     }
 }

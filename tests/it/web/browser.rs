@@ -220,7 +220,47 @@ impl Browser {
         values.iter().for_each(|(field, text)| self.enter(field, text));
         // By key: the preview may move the button at any time.
         self.type_into("//form[@data-check]//button", "\n");
-        self.until("return document.querySelector('#state .badge').innerText == 'success'");
+        self.until("return document.querySelector('#outcome .badge, #state .badge').innerText == 'success'");
+    }
+
+    /// Opens the page of the job that the last form submitted.
+    pub(crate) fn open_job(&self) {
+        self.click("//*[@id='outcome']//a");
+    }
+
+    /// Presses a button on a page, or in its part `PAGE#PART`, and submits its form.
+    #[track_caller]
+    pub(crate) fn act(&self, page: &str, button: &str, values: &[(&str, &str)]) {
+        let (page, part) = page.split_once('#').unwrap_or((page, "main"));
+        self.visit(page);
+        self.click(&format!("//*[@id='{part}']//a[.='{button}']"));
+        self.confirm(values);
+    }
+
+    /// Checks that the page fits 1280 and 400 pixels. With `MUSTER_SCREENSHOTS=DIRECTORY`, also saves both views.
+    #[track_caller]
+    pub(crate) fn fits(&self, name: &str) {
+        for width in [400, 1280] {
+            self.resize(width);
+            let excess =
+                self.run("const it = document.documentElement; return it.scrollWidth - it.clientWidth");
+            if let Some(directory) = std::env::var_os("MUSTER_SCREENSHOTS") {
+                let height = self.run("return document.documentElement.scrollHeight");
+                let clip = json!({ "x": 0, "y": 0, "width": width, "height": height, "scale": 1 });
+                let command = json!({ "cmd": "Page.captureScreenshot", "params": { "captureBeyondViewport": true, "clip": clip } });
+                let image = self.ask("POST", "/goog/cdp/execute", &command);
+                let png = base64::Engine::decode(
+                    &base64::prelude::BASE64_STANDARD,
+                    image["data"].as_str().unwrap(),
+                );
+                std::fs::write(
+                    std::path::Path::new(&directory).join(format!("{name}-{width}.png")),
+                    png.unwrap(),
+                )
+                .unwrap();
+            }
+            assert_eq!(excess, 0, "{name} is wider than {width} pixels");
+        }
     }
 
     /// Starts the upload of an image, under the name that the form suggests.

@@ -57,6 +57,7 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     browser.enter("memory", "128");
     browser.see(&["2 scripts will run before this operation and can deny it"]);
     browser.press("Modify");
+    browser.open_job();
     browser.see(&["10-quota\t20-window", "ok", "running"]);
     fs::write(go, "").unwrap();
     browser.see(&["Denied by hooks on node1; nothing was changed", "exit 3", why]);
@@ -65,6 +66,7 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     let _window = wait_for_file(&cluster, 1, "instance-shutdown-pre.d", "exit 0");
     browser.go(&format!("https://{}/console/instances/web1/shutdown", web.address));
     browser.press("Shut down");
+    browser.open_job();
     browser.see(&["running", "20-window"]);
     browser.press("Cancel job");
     browser.see(&["A running job stops at its next safe point"]);
@@ -83,7 +85,7 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
 
     cluster.unscript(1, "instance-modify-pre.d", "20-window");
     browser.go(&format!("https://{}/console/instances/web1/modify", web.address));
-    browser.run("document.querySelector('details').open = true");
+    browser.run("document.querySelectorAll('details').forEach(it => it.open = true)");
     browser.enter("hv.cpu_cores", "many");
     browser.see(&["cpu_cores=many: expected a whole number"]);
     browser.enter("hv.cpu_cores", "1");

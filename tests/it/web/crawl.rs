@@ -103,9 +103,15 @@ mod long {
         let web = serve(&cluster, "");
         let Some(browser) = Browser::logged_in(&web, "admin") else { return };
         let buttons = crawl(&browser, &[String::new()]);
-        for title in
-            ["Create instance", "Migrate", "Fail over", "Evacuate", "Restore", "Remove image", "Retry now"]
-        {
+        for title in [
+            "Create instance",
+            "Migrate",
+            "Fail over",
+            "Evacuate",
+            "Restore as new",
+            "Remove image",
+            "Retry now",
+        ] {
             assert!(buttons.contains(title), "{title}: {buttons:?}");
         }
     }

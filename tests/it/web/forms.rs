@@ -7,22 +7,14 @@ use serde_json::json;
 use super::{browser::Browser, pages, serve, serve_as};
 use crate::harness::cluster::{Cluster, wait_for};
 
-/// Presses a button on a page, and submits its form.
-#[track_caller]
-fn act(browser: &Browser, page: &str, button: &str, values: &[(&str, &str)]) {
-    let (page, part) = page.split_once('#').unwrap_or((page, "main"));
-    browser.visit(page);
-    browser.click(&format!("//*[@id='{part}']//a[.='{button}']"));
-    browser.confirm(values);
-}
-
 #[test]
 fn maintenance_is_run_and_a_deferred_job_is_retried() {
     let cluster = Cluster::up(2);
     cluster.ok("instance add -t diskless -n node2 -o none web1");
     let web = serve(&cluster, "");
     let Some(browser) = &Browser::logged_in(&web, "admin") else { return };
-    act(browser, "maintenance?q=node2", "Start maintenance", &[]);
+    browser.act("maintenance?q=node2", "Start maintenance", &[]);
+    browser.open_job();
     browser.see(&["Jobs that it submitted", "web1"]);
     wait_for("the node is empty", || cluster.instance("web1").primary == "node1");
     browser.visit("");
@@ -37,13 +29,13 @@ fn maintenance_is_run_and_a_deferred_job_is_retried() {
         "10-fail",
         &format!("until [ -e {gate:?} ]; do sleep 0.05; done; exit 1"),
     );
-    act(browser, "maintenance", "Start roll", &[("nodes", "node2")]);
+    browser.act("maintenance", "Start roll", &[("nodes", "node2")]);
     let (status, page) = pages(&web, "admin", &[json!(["/console/skip-roll", { "form": "1" }])]).remove(0);
     assert!(status == 400 && page.contains("the roll is still running"), "{page}");
     fs::write(gate, "").unwrap();
     browser.press("Maintenance");
     browser.see(&["stopped", "Resume roll"]);
-    act(browser, "maintenance", "Abort roll", &[]);
+    browser.act("maintenance", "Abort roll", &[]);
     browser.press("Maintenance");
     browser.press("Pause for an hour");
     browser.press("Continue");
@@ -108,16 +100,14 @@ mod long {
         let cluster = Cluster::up(2);
         let web = serve(&cluster, "");
         let Some(browser) = &Browser::logged_in(&web, "writer") else { return };
-        act(
-            browser,
+        browser.act(
             "networks",
             "Add network",
             &[("name", "lan"), ("subnet", "192.0.2.0/24"), ("gateway", "192.0.2.1")],
         );
-        act(browser, "networks/lan", "Modify", &[("reserve", "192.0.2.2, 192.0.2.3")]);
-        act(browser, "networks/lan", "Connect", &[("group", "default"), ("link", "br0")]);
-        act(
-            browser,
+        browser.act("networks/lan", "Modify", &[("reserve", "192.0.2.2, 192.0.2.3")]);
+        browser.act("networks/lan", "Connect", &[("group", "default"), ("link", "br0")]);
+        browser.act(
             "instances",
             "Create instance",
             &[("name", "web1"), ("os", "none"), ("memory", "0.25G"), ("disk", "4M")],
@@ -126,31 +116,30 @@ mod long {
         assert_eq!((web1().memory_mib, web1().secondaries.len()), (256, 1));
         assert!(web1().be_params.iter().all(|it| it.name != "vcpus"), "the default stays inherited");
 
-        act(browser, "instances/web1", "Add disk", &[("size", "2M"), ("name", "data")]);
-        act(browser, "instances/web1#disks", "Remove", &[("confirm", "web1")]);
-        act(browser, "instances/web1", "Grow", &[("size", "3M")]);
+        browser.act("instances/web1", "Add disk", &[("size", "2M"), ("name", "data")]);
+        browser.act("instances/web1#disks", "Remove", &[("confirm", "web1")]);
+        browser.act("instances/web1", "Grow", &[("size", "3M")]);
         assert_eq!(
             Vec::from_iter(web1().disks.iter().map(|it| (it.name.as_str(), it.size_mib))),
             [("data", 3)]
         );
-        act(browser, "instances/web1#nics", "Edit", &[("network", "lan"), ("ip", "pool")]);
-        assert_eq!(web1().ip(), "192.0.2.4");
-        act(browser, "instances/web1#nics", "Edit", &[("ip", "192.0.2.9")]);
+
+        assert_eq!(web1().ip(), "192.0.2.4", "the only network is the default");
+        browser.act("instances/web1#nics", "Edit", &[("ip", "192.0.2.9")]);
         assert_eq!((web1().ip(), web1().network()), ("192.0.2.9", "lan"));
-        act(browser, "instances/web1", "Add NIC", &[("name", "second")]);
-        act(browser, "instances/web1#nics", "Remove", &[]);
+        browser.act("instances/web1", "Add NIC", &[("name", "second")]);
+        browser.act("instances/web1#nics", "Remove", &[]);
         assert_eq!(Vec::from_iter(web1().nics.iter().map(|it| it.name())), ["second"]);
-        act(browser, "instances/web1", "Add tags", &[("tags", "a b")]);
-        act(browser, "instances/web1", "Remove tags", &[("tags", "a")]);
+        browser.act("instances/web1", "Add tags", &[("tags", "a b")]);
+        browser.act("instances/web1", "Remove tags", &[("tags", "a")]);
         assert_eq!(web1().tags, ["b"]);
 
-        act(browser, "instances/web1", "Modify", &[("memory", "0.5G")]);
-        browser.press("web1");
+        browser.act("instances/web1", "Modify", &[("memory", "0.5G")]);
         browser.see(&["512M pending"]);
-        act(browser, "instances/web1", "Apply with a reboot", &[]);
+        browser.act("instances/web1", "Apply with a reboot", &[]);
         wait_for("the guest has the memory", || web1().running.is_some_and(|it| it.memory_mib == 512));
-        act(browser, "networks/lan", "Disconnect", &[]);
-        act(browser, "networks/lan", "Remove", &[]);
+        browser.act("networks/lan", "Disconnect", &[]);
+        browser.act("networks/lan", "Remove", &[]);
         cluster.ok("network list").does_not_say("lan");
     }
 
@@ -160,48 +149,47 @@ mod long {
         cluster.ok("instance add -t file -s 2M -m 100M -n node1 -o none --no-start web1");
         let web = serve(&cluster, "");
         let Some(browser) = &Browser::logged_in(&web, "admin") else { return };
-        act(browser, "instances/web1", "Take snapshot", &[]);
+        browser.act("instances/web1", "Take snapshot", &[]);
         cluster.ok("instance modify -m 200M web1");
-        act(browser, "instances/web1", "Back up", &[("node", "node1")]);
-        act(browser, "instances/web1#snapshots", "Clone", &[("name", "earlier")]);
+        browser.act("instances/web1", "Back up", &[("node", "node1")]);
+        browser.act("instances/web1#snapshots", "Clone", &[("name", "earlier")]);
         assert_eq!(cluster.instance("earlier").memory_mib, 100);
-        act(browser, "instances/web1", "Roll back", &[("confirm", "web1")]);
-        act(browser, "instances/web1#snapshots", "Remove", &[]);
+        browser.act("instances/web1", "Roll back", &[("confirm", "web1")]);
+        browser.act("instances/web1#snapshots", "Remove", &[]);
         assert_eq!((cluster.instance("web1").memory_mib, cluster.instance("web1").snapshots.len()), (100, 0));
 
         cluster.ok("backup export -n node1 --incremental web1");
         cluster.ok("instance remove -f web1");
         browser.press("Backups");
         browser.press("web1");
-        browser.click("//tr[contains(., 'generation 1')]//a[.='Restore']");
+        browser.click("//tr[contains(., 'generation 1')]//a[.='Restore as new']");
         browser.confirm(&[("name", "web2")]);
         assert_eq!(cluster.instance("web2").memory_mib, 200);
-        act(browser, "backups/web1", "Verify", &[]);
-        act(browser, "backups/web1", "Remove", &[]);
+        browser.act("backups/web1", "Verify", &[]);
+        browser.act("backups/web1", "Remove", &[]);
         assert_eq!(
             Vec::from_iter(cluster.exports().into_iter().map(|it| it.generation.unwrap().number)),
             [1]
         );
 
-        act(browser, "backups", "Add schedule", &[("name", "nightly"), ("node", "node1"), ("tags", "prod")]);
-        act(browser, "backups", "Edit", &[("keep_daily", "3")]);
+        browser.act("backups", "Add schedule", &[("name", "nightly"), ("node", "node1"), ("tags", "prod")]);
+        browser.act("backups", "Edit", &[("keep_daily", "3")]);
         browser.press("Backups");
         browser.see(&["3 daily, 4 weekly", "tags: prod"]);
-        act(browser, "backups", "Remove", &[]);
+        browser.act("backups", "Remove", &[]);
         cluster.ok("backup schedule list").does_not_say("nightly");
 
         let directory = cluster.dir().join("fast");
         fs::create_dir(&directory).unwrap();
-        act(
-            browser,
+        browser.act(
             "pools",
             "Add pool",
             &[("name", "fast"), ("params", &format!("dir={}", directory.display()))],
         );
-        act(browser, "instances/web2", "Move disks", &[("pool", "fast")]);
+        browser.act("instances/web2", "Move disks", &[("pool", "fast")]);
         assert_eq!(cluster.instance("web2").disks[0].pool, "fast");
-        act(browser, "instances/web2#state", "Remove", &[("confirm", "web2")]);
-        act(browser, "pools/fast", "Remove", &[]);
+        browser.act("instances/web2#state", "Remove", &[("confirm", "web2")]);
+        browser.act("pools/fast", "Remove", &[]);
         cluster.ok("storage list").does_not_say("fast");
     }
 }

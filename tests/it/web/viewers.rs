@@ -51,7 +51,8 @@ fn an_instance_is_created_from_an_image_typed_into_over_vnc_and_snapshotted() {
     cluster.ok(&format!("os add echo {}/echo.raw", cluster.dir().display()));
     cluster.ok("cluster modify --ipolicy-std-specs memory-size=64,disk-size=16");
     let web = serve_with_viewers(&cluster);
-    let Some(browser) = Browser::logged_in(&web, "writer") else { return };
+    crate::teams_web::add_user(&cluster, "ann", "--project default --role operator");
+    let Some(browser) = Browser::logged_in(&web, "ann") else { return };
     browser.press("Images");
     browser.press("Create instance");
     browser.confirm(&[("name", "web1")]);
@@ -63,7 +64,7 @@ fn an_instance_is_created_from_an_image_typed_into_over_vnc_and_snapshotted() {
         assert!(wait_until(BOOT_LIMIT, || log().contains(text)), "{text:?} is not in {:?}", log());
     };
     prints(">");
-    browser.press("web1");
+    browser.visit("instances/web1");
     browser.press("Screen");
     wait_for("the BIOS's text is on the screen", || lit_pixels(&browser) > 500);
     let before = lit_pixels(&browser);
@@ -76,11 +77,18 @@ fn an_instance_is_created_from_an_image_typed_into_over_vnc_and_snapshotted() {
     browser.press("web1");
     browser.press("Take snapshot");
     browser.confirm(&[("name", "typed")]);
-    browser.press("web1");
     browser.see(&["typed", "crash-consistent"]);
     assert_eq!(cluster.instance("web1").snapshots[0].name, "typed");
 
-    browser.press("Screen");
+    for user in ["admin", "ann"] {
+        browser.press("Log out");
+        browser.log_in(user);
+        for viewer in ["Console", "Screen"] {
+            browser.visit("instances/web1");
+            browser.press(viewer);
+            browser.see(&["Connected"]);
+        }
+    }
     wait_for("the screen is back", || lit_pixels(&browser) > 500);
     cluster.ok("instance shutdown --timeout 0 web1");
     browser.see(&["Disconnected: the guest has stopped"]);

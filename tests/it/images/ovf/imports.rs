@@ -99,3 +99,34 @@ fn an_admin_imports_for_a_project_and_its_member_cannot() {
     cluster.ok(&import);
     as_alice("instance start shop").exits(0);
 }
+
+#[test]
+fn an_ova_is_imported_in_the_browser_unless_it_is_damaged() {
+    let (cluster, files) = (Cluster::up(3), appliance());
+    cluster.ok("network add --network 192.0.2.0/24 lan");
+    cluster.ok("network connect -N mode=bridged,link=br0 lan default");
+    files.shell("head -c 20000 shop.ova >short.ova; echo >>data.vmdk.gz; tar -cf bad.ova --format=pax shop.ovf root.vmdk data.vmdk.gz shop.mf");
+    let web = crate::web::serve(&cluster, "");
+    let Some(browser) = crate::web::browser::Browser::logged_in(&web, "admin") else { return };
+    for (file, result) in [
+        ("data", "not an uncompressed tar"),
+        ("short.ova", "is cut off"),
+        ("bad.ova", "wrong SHA-1 digest"),
+        ("shop.ova", "not carried over"),
+    ] {
+        assert!(cluster.instances().is_empty());
+        browser.visit("images");
+        browser.press("Import OVA");
+        browser.type_into("//input[@type='file']", &files.path(file));
+        browser.enter("name", "shop");
+        browser.enter("networks", "Front=lan");
+        browser.press("Import");
+        browser.see(&[result]);
+    }
+    browser.click("//*[@role='status']/a");
+    browser.see(&["success"]);
+    assert!(
+        fs::read(&crate::backups::disk_files(&cluster, "shop")[2]).unwrap()
+            == fs::read(files.path("data")).unwrap()
+    );
+}
