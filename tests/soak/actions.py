@@ -296,6 +296,23 @@ async def change_project(soak, instance, _info):
 
 
 @ACTIONS.entry(1)
+async def restore_as_team(soak, instance, _info):
+    """Has a team restore its instance in place, which another team cannot."""
+    owner, other = instance.random.sample(PROJECTS, 2)
+    if not await soak.jobs.run(f"instance modify --project {owner} {instance.name}"):
+        return
+    uuid = await back_up(soak, instance, instance.random.choice(BACKUP_NODES), "--incremental", keep=3)
+    if not uuid or not await stop(soak, instance):
+        return
+    restore = f"backup restore -f --id {uuid} {instance.name}"
+    if await soak.jobs.run(restore, team=other):
+        raise Finding(f"team {other} has restored {instance.name} of team {owner}")
+    if await soak.jobs.run(restore, team=owner):
+        soak.processes.poll()
+        instance.rewind(soak.model.backups[uuid].content)
+
+
+@ACTIONS.entry(1)
 async def adjust(soak, instance, _info):
     """Limits a disk, or adds memory and a vCPU, which the guest ignores and later migrations must carry."""
     changes = ["--disk 0:iops_limit=20", "--disk 0:iops_limit=0,bandwidth_limit=1", "-B maxmem=144", "-B vcpus=2"]

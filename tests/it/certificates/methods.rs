@@ -106,9 +106,9 @@ const TABLE: [(&str, Callers); 140] = [
     ("/muster.v1.CommandService/RunCommand", ADMINS),
     ("/muster.v1.CommandService/CopyFile", ADMINS),
     ("/muster.v1.OvfService/PlanOvfImport", ADMINS),
-    ("/muster.v1.ImageService/CheckImageName", ADMINS),
-    ("/muster.v1.ImageService/UploadImage", ADMINS),
-    ("/muster.v1.ImageService/DiscardUpload", ADMINS),
+    ("/muster.v1.ImageService/CheckImageName", OPERATORS),
+    ("/muster.v1.ImageService/UploadImage", OPERATORS),
+    ("/muster.v1.ImageService/DiscardUpload", OPERATORS),
     ("/muster.v1.HookSetService/SyncHookSet", ADMINS),
     ("/muster.v1.HookSetService/DiffHookSets", READERS),
     ("/muster.v1.HookRunsService/RunAgain", ADMINS),
@@ -206,6 +206,12 @@ fn is_as_expected(path: &str, role: &str, expected: Expected, answer: &Result<()
         // Only the host's own socket may stop all of its guests. A master daemon does not have the service.
         Expected::Passes if path.contains("HostShutdownService") => {
             code == Code::Unimplemented || message.starts_with("only root on this host")
+        }
+        // An operator may add images only for a project that may have its own.
+        Expected::Passes
+            if path.contains(".ImageService/") && role == "operator" && code == Code::PermissionDenied =>
+        {
+            message.contains("requires the role admin")
         }
         // A node takes no call of a master without its context, and a master is no node.
         Expected::Passes if role == "master" && of_a_node(path) => {

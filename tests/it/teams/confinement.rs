@@ -20,7 +20,7 @@ fn a_team_cannot_reach_the_host() {
         Member::team(&cluster, "blue", "--networks lan --pools file --images debian --node-groups default");
     for (flags, why) in [
         (format!("-H kernel_path={dir}/kernel").as_str(), "parameter kernel_path"),
-        (&format!("-H cdrom_image_path={dir}/disk"), "parameter cdrom_image_path"),
+        (&format!("-H cdrom_image_path={dir}/disk"), "a CD-ROM image that is a file on the node"),
         ("-H vnc_bind_address=127.0.0.1", "parameter vnc_bind_address"),
         ("-B start_priority=100", "parameter start_priority"),
         ("-O mirror=x", "os_params"),

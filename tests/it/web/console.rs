@@ -52,7 +52,6 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     let why = "no window for <img src=x onerror=document.title=1> today";
     cluster.script(1, "instance-modify-pre.d", "10-quota", "exit 0");
     let go = wait_for_file(&cluster, 1, "instance-modify-pre.d", &format!("echo '{why}' >&2\nexit 3"));
-    browser.go(&format!("https://{}/console/instances/web1", web.address));
     browser.press("Modify");
     browser.enter("memory", "128");
     browser.see(&["2 scripts will run before this operation and can deny it"]);
@@ -93,7 +92,6 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     browser.see(&["1 script will run"]);
     browser.press("Modify");
     browser.see(&["success"]);
-    browser.go(&format!("https://{}/console/instances/web1", web.address));
     browser.see(&[
         "Pending until the next start",
         "disk cache\tauto\twritethrough",
