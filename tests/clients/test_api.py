@@ -63,8 +63,10 @@ def test_a_team_learns_nothing_from_reasons_or_preconditions(admin, team):
     assert cause(team, v1.InstanceStart(instance="web1")) == "not_found instance web1"
     assert cause(team, add(memory_mib=128)) == "quota_exceeded project blue"
     assert cause(team, v1.NetworkRemove(name="lan")) == "permission_denied network lan"
-    with pytest.raises(muster.Refused, match="instance web1 does not exist"):
-        team.wait(team.submit(add(name="web1"), serial=99))
+    # That a name is taken is no secret, but its serial number is.
+    for serial in (1, 2, 99):
+        with pytest.raises(muster.Refused, match="instance web1 already exists$"):
+            team.wait(team.submit(add(name="web1"), serial=serial))
 
 
 def test_a_projects_list_has_one_reason_for_every_caller(cluster, admin, team):

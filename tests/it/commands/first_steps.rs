@@ -95,7 +95,7 @@ fn add_without_a_template_takes_the_defaults_and_ends_with_the_login() {
         assert_eq!(sizes(name), "file:8:128:2");
     }
     cluster.gnt(&format!("{add} -t file web4")).exits(2).says(&["disk 0 has no size"]);
-    cluster.gnt("backup import --src-node node1 web4").exits(2).says(&["--disk-template"]);
+    cluster.gnt("backup import --src-node node1 web4").exits(1).says(&["has no exports"]);
     cluster.ok(&format!("{add} --dry-run web4")).does_not_say("console");
 }
 

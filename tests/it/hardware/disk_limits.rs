@@ -42,6 +42,7 @@ fn in_qemu(cluster: &Cluster, node: u32) -> Vec<[u64; 2]> {
         .as_array()
         .unwrap()
         .iter()
+        .filter(|it| it["removable"] == false)
         .map(|it| ["iops", "bps"].map(|key| it["inserted"][key].as_u64().unwrap()))
         .collect()
 }

@@ -89,11 +89,11 @@ fn devices_and_layered_parameters_are_set_and_listed() {
     let web = web1(&cluster);
     assert_eq!(
         shown(&web.be_params),
-        ["maxmem=256 instance", "on_failure=restart cluster", "vcpus=2 cluster"]
+        ["maxmem=256 instance", "on_failure=restart cluster", "tag_scope=project cluster", "vcpus=2 cluster"]
     );
     assert_eq!(
         shown(&web.hv_params),
-        ["accel=tcg cluster", "disk_aio=io_uring os", "nic_type=e1000 instance"]
+        ["accel=tcg cluster", "cdrom_drive=True cluster", "disk_aio=io_uring os", "nic_type=e1000 instance"]
     );
     assert_eq!(
         shown(&web.nics[1].params),

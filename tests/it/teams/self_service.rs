@@ -42,6 +42,13 @@ fn a_member_chooses_a_schedule_and_cannot_delete_a_locked_ones_backups() {
     cluster.ok("backup export -n node2 --schedule nightly web1");
     shop.refused("backup remove -f --all -n node2 web1", "locked");
     shop.refused("backup schedule leave nightly web1", "locked");
+    shop.refused("backup export -n node2 --schedule nightly web1", "role");
+    shop.ok("backup export -n node2 --keep 1 web1");
+    shop.ok(&format!("{ADD} --tags schedule:nightly gone"));
+    cluster.ok("backup export -n node2 --schedule nightly gone");
+    shop.ok("instance remove -f gone");
+    shop.refused("backup remove -f --all -n node2 gone", "locked");
+    assert_eq!(cluster.exports().len(), 3);
     cluster.ok("backup schedule modify --locked no nightly");
     shop.ok("backup remove -f --all -n node2 web1");
     wait_for("the deletion is a problem", || cluster.gnt("cluster verify").stdout.contains("deleted"));
