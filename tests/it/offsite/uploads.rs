@@ -54,7 +54,7 @@ fn uploads_and_prunes(cluster: &Cluster) {
         vault
             .sh(cluster, &format!("MUSTER_TOKEN={} gnt-backup {verb}", token.trim()))
             .exits(1)
-            .says(&["role operator"]);
+            .says(&["remote vault"]);
     }
 
     // Only the master's store and the exported keys have the key.
