@@ -291,7 +291,7 @@ mod tests {
                 Call::Master(_) => {}
             }
         }
-        assert_eq!(kinds.len(), 27, "the examples hold every kind: {kinds:?}");
+        assert_eq!(kinds.len(), 28, "the examples hold every kind: {kinds:?}");
     }
 
     #[test]
