@@ -45,7 +45,8 @@ def describe(hosts, source):
 
 def command_line(hosts, words):
     """Yields the verbs, aliases, flags and environment variables that the help of a command and its subcommands shows."""
-    text, name = hosts.run(*words, "-h").stdout, " ".join(words)
+    # A lone -h omits the rare flags.
+    text, name = hosts.run(*words, "-hh").stdout, " ".join(words)
     yield f"verb {name}"
     flags = []
     for section, body in re.findall(r"^(\w[\w ]*):\n((?:  .*\n)+)", text, re.MULTILINE):
