@@ -20,7 +20,7 @@ use muster_host::{
 use muster_proto::v1::{ClusterChange, WatchClusterRequest};
 use serde_json::json;
 use tokio::{
-    sync::{broadcast, watch},
+    sync::{Notify, broadcast, watch},
     time::{sleep, timeout},
 };
 
@@ -48,7 +48,14 @@ const SIGN_PERIOD: Duration = Duration::from_secs(5);
 pub(crate) struct Live {
     renderer: Arc<Pages>,
     changes: broadcast::Sender<Arc<ClusterChange>>,
-    pages: Mutex<HashMap<Key, Arc<watch::Sender<RenderedPage>>>>,
+    pages: Mutex<HashMap<Key, Arc<SharedPage>>>,
+}
+
+#[derive(Default)]
+struct SharedPage {
+    latest: watch::Sender<RenderedPage>,
+    /// Tells the renderer that another browser needs a current snapshot.
+    joined: Notify,
 }
 
 /// Who sees the same.
@@ -66,6 +73,8 @@ pub(crate) struct RenderedPage {
     pub(crate) parts: Vec<(&'static str, Arc<str>)>,
     /// Why it is not up to date.
     pub(crate) trouble: String,
+    /// When its rendering began.
+    pub(crate) began: Option<Instant>,
 }
 
 impl Live {
@@ -83,24 +92,19 @@ impl Live {
             is_of_file: matches!(user.credential, Credential::File { .. }),
             address: address.to_owned(),
         };
-        let mut pages = lock(&self.pages);
-        let receiver = match pages.get(&key) {
-            Some(shown) => shown.subscribe(),
-            None => {
-                let (shown, receiver) = watch::channel(RenderedPage::default());
-                let shown = Arc::new(shown);
-                pages.insert(key.clone(), shown.clone());
-                tokio::spawn(make(self.clone(), key, user.clone(), shown));
-                receiver
-            }
-        };
-        events(receiver)
+        let (mut pages, since) = (lock(&self.pages), Instant::now());
+        let shown = pages.entry(key.clone()).and_modify(|it| it.joined.notify_one()).or_insert_with(|| {
+            let shown = Arc::<SharedPage>::default();
+            tokio::spawn(make(self.clone(), key, user.clone(), shown.clone()));
+            shown
+        });
+        events(shown.latest.subscribe(), Some(since))
     }
 
     /// Forgets a page that nobody shows any more.
-    fn is_left(&self, key: &Key, shown: &watch::Sender<RenderedPage>) -> bool {
+    fn is_left(&self, key: &Key, shown: &SharedPage) -> bool {
         let mut pages = lock(&self.pages);
-        let is_left = shown.receiver_count() == 0;
+        let is_left = shown.latest.receiver_count() == 0;
         if is_left {
             pages.remove(key);
         }
@@ -123,7 +127,7 @@ async fn watch_master(master: Master, changes: broadcast::Sender<Arc<ClusterChan
 }
 
 /// Makes a page again and again, for as long as somebody shows it.
-async fn make(live: Arc<Live>, key: Key, user: User, shown: Arc<watch::Sender<RenderedPage>>) {
+async fn make(live: Arc<Live>, key: Key, user: User, shown: Arc<SharedPage>) {
     let mut changes = live.changes.subscribe();
     loop {
         let (began, mut refreshed) = (Instant::now(), live.renderer.shared.refreshed.subscribe());
@@ -141,14 +145,14 @@ async fn make(live: Arc<Live>, key: Key, user: User, shown: Arc<watch::Sender<Re
                     .map(|(id, part)| (id, markup_for(&roles, &part).into()))
                     .collect(),
                 trouble: String::new(),
+                began: Some(began),
             },
-            Err(refusal) => RenderedPage { parts: shown.borrow().parts.clone(), trouble: refusal.explain },
+            Err(refusal) => {
+                let parts = shown.latest.borrow().parts.clone();
+                RenderedPage { parts, trouble: refusal.explain, began: Some(began) }
+            }
         };
-        shown.send_if_modified(|old| {
-            let is_new = *old != new;
-            *old = new;
-            is_new
-        });
+        shown.latest.send_replace(new);
         sleep((began.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, AGE_MAX)).await;
         if live.is_left(&key, &shown) {
             return;
@@ -156,6 +160,7 @@ async fn make(live: Arc<Live>, key: Key, user: User, shown: Arc<watch::Sender<Re
         tokio::select! {
             () = next_change(&mut changes, job_of(&key.address)) => {}
             _ = refreshed.changed() => {}
+            () = shown.joined.notified() => {}
             () = sleep(AGE_MAX) => {}
         }
     }
@@ -176,10 +181,15 @@ async fn next_change(changes: &mut broadcast::Receiver<Arc<ClusterChange>>, job:
 }
 
 /// Server-sent events: each part of a page once, and again when it is another one.
-pub(crate) fn events(shown: watch::Receiver<RenderedPage>) -> Response<Body> {
+///
+/// A snapshot that was begun before `since` is skipped: it could be older than the page that the browser has loaded.
+pub(crate) fn events(shown: watch::Receiver<RenderedPage>, since: Option<Instant>) -> Response<Body> {
     let begin = stream::iter([Ok(Frame::data(Bytes::from_static(BEGIN)))]);
-    let events = stream::unfold((shown, RenderedPage::default()), |(mut shown, sent)| async move {
-        let now = match timeout(SIGN_PERIOD, shown.wait_for(|now| *now != sent)).await {
+    let events = stream::unfold((shown, RenderedPage::default()), move |(mut shown, sent)| async move {
+        let is_news = |now: &RenderedPage| {
+            now.began >= since && (now.parts != sent.parts || now.trouble != sent.trouble)
+        };
+        let now = match timeout(SIGN_PERIOD, shown.wait_for(is_news)).await {
             Ok(Ok(now)) => Some(now.clone()),
             // It has ended.
             Ok(Err(_)) => return None,
@@ -196,7 +206,7 @@ pub(crate) fn events(shown: watch::Receiver<RenderedPage>) -> Response<Body> {
 
 /// Reports a passing fault. Unlike an error status, this makes the browser connect again.
 pub(crate) fn interrupted(trouble: String) -> Response<Body> {
-    events(watch::channel(RenderedPage { parts: Vec::new(), trouble }).1)
+    events(watch::channel(RenderedPage { trouble, ..RenderedPage::default() }).1, None)
 }
 
 /// Ends a streamed response when a future completes.
@@ -226,6 +236,7 @@ mod tests {
         let shown = |one: &str, two: &str, trouble: &str| RenderedPage {
             parts: vec![("one", one.into()), ("two", two.into())],
             trouble: trouble.to_owned(),
+            began: None,
         };
         let old = shown("a", "<b>\n", "");
         assert_eq!(news(&old, &shown("c", "<b>\n", "")), "data: {\"html\":\"c\",\"id\":\"one\"}\n\n");
@@ -235,6 +246,24 @@ mod tests {
             4,
             "a line for each event, and one between"
         );
+    }
+
+    #[tokio::test]
+    async fn a_browser_gets_no_snapshot_that_is_older_than_its_page() {
+        let snapshot = |html: &str, began| RenderedPage {
+            parts: vec![("state", html.into())],
+            trouble: String::new(),
+            began: Some(began),
+        };
+        let before = Instant::now();
+        let loaded = before + PAUSE_MIN;
+        let (latest, shown) = watch::channel(snapshot("running", before));
+        let mut body = events(shown, Some(loaded)).into_body();
+        body.frame().await;
+        assert!(futures::FutureExt::now_or_never(body.frame()).is_none());
+        latest.send_replace(snapshot("shut down", loaded));
+        let sent = body.frame().await.unwrap().unwrap().into_data().unwrap();
+        assert_eq!(sent, "data: {\"html\":\"shut down\",\"id\":\"state\"}\n\n");
     }
 
     #[test]

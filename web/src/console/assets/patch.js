@@ -2,7 +2,7 @@
 
 /**
  * Returns what identifies a node among its siblings. A row is identified by its first link, so that a ticked box stays with
- * its instance when the order changes.
+ * its instance when the order changes. A link is identified by its target, so that a focused button never becomes another.
  * @param {Node} node
  * @returns {string}
  */
@@ -10,7 +10,7 @@ function keyOf(node) {
   if (!(node instanceof Element)) return node.nodeName;
   const link = node.matches("tr, li") ? node.querySelector("a")?.getAttribute("href") : "";
   const box = node.matches("[type=checkbox]") ? node.getAttribute("value") : "";
-  return [node.nodeName, node.id, node.getAttribute("name"), link, box].join();
+  return [node.nodeName, node.id, node.getAttribute("name"), node.getAttribute("href"), link, box].join();
 }
 
 /**

@@ -85,7 +85,7 @@ impl Terminals {
     }
 
     pub(crate) async fn follow(&self, visit: &PageRequest, name: &str) -> Result<Response<Body>, Refusal> {
-        Ok(events(self.open(visit, name).await?.shown))
+        Ok(events(self.open(visit, name).await?.shown, None))
     }
 
     /// Sends what was typed: keys as they are, in hexadecimal digits, or a whole line.
@@ -139,7 +139,7 @@ async fn show(mut output: Streaming<ConsoleOutput>, picture: watch::Sender<Rende
         }
         if is_new && drawn.elapsed() >= PICTURE_PERIOD {
             let part = emulated_screen::render(terminal.screen()).into_string().into();
-            picture.send_replace(RenderedPage { parts: vec![("screen", part)], trouble: String::new() });
+            picture.send_replace(RenderedPage { parts: vec![("screen", part)], ..RenderedPage::default() });
             (drawn, is_new) = (Instant::now(), false);
         }
         // One receiver is the terminal's own.
