@@ -93,6 +93,7 @@ fn fields_of_0_4_0(request: &SubmitRequest) -> Vec<&'static str> {
             | Operation::ProjectModify(v1::ProjectModify { settings: Some(it), .. }),
         ) if it.remotes.is_some() || it.abilities.is_some() => vec!["a project's remotes and abilities"],
         Some(Operation::SiteRestore(_)) => vec!["the restore of a site"],
+        Some(Operation::InstanceWhileStopped(_)) => vec!["temporary shutdowns"],
         Some(Operation::RemoteCheck(op)) if op.accept_loss => vec!["accept_loss"],
         Some(
             Operation::ClusterInit(v1::ClusterInit { defaults: Some(defaults), .. })

@@ -11341,7 +11341,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -11555,6 +11555,8 @@ pub mod operation {
         LoginPolicySet(super::LoginPolicySet),
         #[prost(message, tag = "124")]
         OsCapture(super::OsCapture),
+        #[prost(message, tag = "125")]
+        InstanceWhileStopped(super::InstanceWhileStopped),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -12894,6 +12896,25 @@ pub struct NodeFailover {
     pub shutdown_timeout_s: ::core::option::Option<u32>,
     #[prost(message, optional, tag = "50")]
     pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_INSTANCE_WHILE_STOPPED: dry runs, a shutdown, the job, and a start that runs however the job ends. For an instance
+/// that is down, only the job runs. A caller who may submit the job may submit this.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceWhileStopped {
+    #[prost(oneof = "instance_while_stopped::Job", tags = "1, 2, 3")]
+    pub job: ::core::option::Option<instance_while_stopped::Job>,
+}
+/// Nested message and enum types in `InstanceWhileStopped`.
+pub mod instance_while_stopped {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Job {
+        #[prost(message, tag = "1")]
+        SnapshotRollback(super::SnapshotRollback),
+        #[prost(message, tag = "2")]
+        InstanceRestore(super::InstanceRestore),
+        #[prost(message, tag = "3")]
+        OsCapture(super::OsCapture),
+    }
 }
 /// OP_INSTANCE_REBUILD: dry runs, a shutdown if the instance is up, the reinstallation, and a start.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -28,7 +28,7 @@ impl FollowUps {
         let (mut current, mut previous_stage) = (None, 0..0);
         // The parent releases its locks, so another job can come between it and a child.
         let mut precondition = parent.context.precondition;
-        for FollowUp { op, after, stage, dry_run, object, assumes } in self.operations {
+        for FollowUp { op, after, stage, follows_failure, dry_run, object, assumes } in self.operations {
             if std::mem::replace(&mut current, stage) != stage {
                 previous_stage = previous_stage.end..submissions.len();
             }
@@ -43,10 +43,13 @@ impl FollowUps {
             context.precondition = precondition;
             // The first real job advances the serial number.
             precondition.serial = precondition.serial.filter(|_| dry_run);
-            let earlier = previous_stage.clone().chain(after).filter_map(|index| submissions.get(index));
-            let wanted =
-                |job: &Submission| Dependency { job: job.id, endings: BTreeSet::from([Ending::Success]) };
-            let depends = earlier.map(wanted).collect();
+            let wait_for = |index: usize, needs_success: bool| {
+                let failures = [Ending::Error, Ending::Canceled].into_iter().filter(|_| !needs_success);
+                let endings = BTreeSet::from_iter(failures.chain([Ending::Success]));
+                Some(Dependency { job: submissions.get(index)?.id, endings })
+            };
+            let depends = previous_stage.clone().filter_map(|index| wait_for(index, !follows_failure));
+            let depends = depends.chain(after.and_then(|index| wait_for(index, true))).collect();
             submissions.push(Submission {
                 id,
                 uuid,

@@ -515,6 +515,7 @@ operations! {
     backup::site::SiteRestore,
     access::login_policy_set::LoginPolicySet,
     os::capture::OsCapture,
+    instance::while_stopped::InstanceWhileStopped,
 }
 
 pub use access::{login_policy_set::FactorRule, project_settings::ProjectSettings};

@@ -246,7 +246,7 @@ operations! {
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
         BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile,
-        InstanceApply, InstanceRestore, NetworkApply, SiteRestore, BackupUpload
+        InstanceApply, InstanceRestore, NetworkApply, SiteRestore, BackupUpload, InstanceWhileStopped
 }
 
 #[cfg(test)]

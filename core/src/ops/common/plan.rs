@@ -110,6 +110,9 @@ pub struct FollowUp {
     /// Neighbours with the same number form a stage, which starts when the previous one has succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage: Option<u32>,
+    /// Whether it runs however the previous stage has ended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_failure: bool,
     /// Whether it only checks that a later stage could run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
@@ -127,7 +130,15 @@ impl FollowUp {
 
     /// Returns a follow-up that waits for no other.
     pub fn new(op: impl Into<Op>) -> Self {
-        FollowUp { op: op.into(), after: None, stage: None, dry_run: false, object: None, assumes: None }
+        FollowUp {
+            op: op.into(),
+            after: None,
+            stage: None,
+            follows_failure: false,
+            dry_run: false,
+            object: None,
+            assumes: None,
+        }
     }
 
     /// Splits follow-ups into their stages.

@@ -66,6 +66,7 @@ impl NeededRelease {
     pub const SECOND_FACTORS: Self = NeededRelease { release: "0.4.0", feature: "second factors" };
     pub const SELF_SERVICE: Self =
         NeededRelease { release: "0.4.0", feature: "such rights, images or schedules of projects" };
+    pub const TEMPORARY_SHUTDOWNS: Self = NeededRelease { release: "0.4.0", feature: "temporary shutdowns" };
     pub const REMOTES: Self = NeededRelease { release: "0.3.0", feature: "remotes" };
 }
 

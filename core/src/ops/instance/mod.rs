@@ -18,3 +18,4 @@ pub(super) mod shutdown;
 pub(super) mod start;
 #[cfg(test)]
 mod tests;
+pub(super) mod while_stopped;

@@ -22,6 +22,9 @@ pub struct Authorized {
 impl Op {
     /// Checks that a caller may submit it, and completes its names from what that caller sees.
     pub fn authorize(&mut self, cluster: Option<&Cluster>, who: &Principal) -> Result<Authorized, Denial> {
+        if let Op::InstanceWhileStopped(op) = self {
+            return op.job.authorize(cluster, who);
+        }
         let authorized = |role: Option<ClientRole>, confined_to| Authorized {
             caller: Caller { role, ..who.caller.clone() },
             confined_to,

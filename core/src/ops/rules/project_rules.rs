@@ -90,6 +90,9 @@ impl Op {
 
     /// Lists the projects of the instances and backups that it copies.
     pub fn source_projects(&self, cluster: &Cluster) -> Vec<Uuid> {
+        if let Op::InstanceWhileStopped(op) = self {
+            return op.job.source_projects(cluster);
+        }
         let chosen = self.backup_choice().and_then(|it| it.source.as_ref()?.find(cluster, None).ok());
         let copied = self.creations().iter().filter_map(|add| Some(add.project_of_source(cluster)?.uuid));
         copied.chain(chosen.and_then(|export| cluster.project_of_export(export))).collect()

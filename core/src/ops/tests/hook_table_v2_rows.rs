@@ -70,6 +70,7 @@ const WITHOUT_HOOKS: &[&str] = &[
     "OP_BACKUP_RESTORE_SITE",
     "OP_LOGIN_POLICY_SET",
     "OP_OS_CAPTURE",
+    "OP_INSTANCE_WHILE_STOPPED",
 ];
 
 #[test]

@@ -1,9 +1,9 @@
 //! The parts of workflow operations.
 
-use muster_core::ops::{BalanceStep, ClusterBalance, InstanceReinstall};
+use muster_core::ops::{BalanceStep, ClusterBalance, InstanceReinstall, InstanceWhileStopped, Op};
 
 use super::{Field, Message, WireError};
-use crate::v1;
+use crate::v1::{self, instance_while_stopped::Job, operation::Operation};
 
 impl Field for BalanceStep {
     type Wire = v1::BalanceStep;
@@ -51,5 +51,35 @@ impl TryFrom<v1::InstanceReinstall> for InstanceReinstall {
     type Error = WireError;
     fn try_from(wire: v1::InstanceReinstall) -> Result<Self, WireError> {
         Message::read(wire)
+    }
+}
+
+impl Message for InstanceWhileStopped {
+    type Wire = v1::InstanceWhileStopped;
+    fn read(wire: Self::Wire) -> Result<Self, WireError> {
+        Ok(Self::new(match wire.job.ok_or(WireError::Missing { field: "job" })? {
+            Job::SnapshotRollback(job) => Op::SnapshotRollback(Message::read(job)?),
+            Job::InstanceRestore(job) => Op::InstanceRestore(Message::read(job)?),
+            Job::OsCapture(job) => Op::OsCapture(Message::read(job)?),
+        }))
+    }
+    fn write(self) -> Self::Wire {
+        v1::Operation::from(*self.job).operation.and_then(Self::Wire::around).unwrap_or_default()
+    }
+}
+
+impl v1::InstanceWhileStopped {
+    /// Returns the workflow for an operation that needs a stopped guest; `None` for any other.
+    pub fn around(operation: Operation) -> Option<Self> {
+        let job = if let Operation::SnapshotRollback(job) = operation {
+            Job::SnapshotRollback(job)
+        } else if let Operation::InstanceRestore(job) = operation {
+            Job::InstanceRestore(job)
+        } else if let Operation::OsCapture(job) = operation {
+            Job::OsCapture(job)
+        } else {
+            return None;
+        };
+        Some(Self { job: Some(job) })
     }
 }
