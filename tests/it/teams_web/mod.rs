@@ -11,6 +11,7 @@ mod second_factor;
 mod sessions;
 mod single_sign_on;
 mod tasks;
+mod temporary_shutdown;
 
 use crate::harness::cluster::{Cluster, start};
 

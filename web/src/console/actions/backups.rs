@@ -30,6 +30,7 @@ const SAVED: Field = required("name", "Snapshot", "", Kind::Fixed);
 const STORE: Field = optional("node", "Node that stores the backups", "", Kind::Name(Suggest::Nodes));
 const STORED_ON: Field = required("node", "Stored on", "", Kind::Fixed);
 const GENERATION: Field = optional("generation", "Generation", "", Kind::Fixed);
+const TAKEN: Field = optional("taken", "Taken (UTC)", "", Kind::Fixed);
 const BACKUP: Field = required("export", "Backup", "", Kind::Hidden);
 const REMOTE: Field = optional("remote", "Remote", "", Kind::Fixed);
 
@@ -100,7 +101,7 @@ pub(crate) const ROLL_BACK: Action = Action {
             guest is shut down, and started again.",
     is_harsh: true,
     row: &ops::SnapshotRollback::ROW,
-    fields: &[SAVED, CONFIRM],
+    fields: &[SAVED, TAKEN, CONFIRM],
     operation: |instance, form| {
         form.confirmed(&instance)?;
         Ok(Operation::SnapshotRollback(v1::SnapshotRollback {
@@ -195,7 +196,7 @@ pub(crate) const RESTORE_IN_PLACE: Action = Action {
             and started again.",
     is_harsh: true,
     row: &ops::InstanceRestore::ROW,
-    fields: &[BACKUP, REMOTE, GENERATION, CONFIRM],
+    fields: &[BACKUP, REMOTE, GENERATION, TAKEN, CONFIRM],
     operation: |instance, form| {
         form.confirmed(&instance)?;
         Ok(Operation::InstanceRestore(v1::InstanceRestore {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use muster_proto::v1::operation::Operation;
+use muster_proto::v1::{InstanceWhileStopped, operation::Operation};
 
 use super::{
     access,
@@ -108,14 +108,20 @@ impl Confirmation {
             .find(|field| field.is_required && !visit.switch(field.name))
     }
 
-    /// Builds the operation for one of the objects.
-    pub(super) fn operation(&self, visit: &PageRequest, object: &str) -> Result<Operation, Refusal> {
+    /// Builds the operation for one of the objects, with a temporary shutdown if it needs one.
+    pub(super) async fn operation(&self, visit: &PageRequest, object: &str) -> Result<Operation, Refusal> {
         if let Some(field) = self.missing_field(visit) {
             return Err(Refusal::bad(format!("the field {:?} is empty", field.label)));
         }
         let mut form = visit.clone();
         form.values.extend(self.defaults.clone().into_iter().filter(|(name, _)| !visit.switch(name)));
-        (self.action.operation)(object.to_owned(), &form)
+        let operation = (self.action.operation)(object.to_owned(), &form)?;
+        Ok(match InstanceWhileStopped::around(operation.clone()) {
+            Some(workflow) if visit.data.instance(object).await?.admin_up => {
+                Operation::InstanceWhileStopped(workflow)
+            }
+            Some(_) | None => operation,
+        })
     }
 
     async fn preview(&self, visit: &PageRequest, object: Option<&String>) -> Markup {
@@ -123,7 +129,7 @@ impl Confirmation {
         if self.action.has_secret() {
             return html! {};
         }
-        match self.operation(visit, object) {
+        match self.operation(visit, object).await {
             Ok(operation) => html! {
                 @if let Target::Selection(_) = self.target { p .more { "Each instance gets its own job. For " (object) ":" } }
                 (explain::preview(visit, operation).await)
@@ -183,7 +189,7 @@ impl Confirmation {
             return Ok(Page::still(title, tab, preview.await));
         }
         let mut subject = match object {
-            Some(object) => Subject::load(visit, scope, object).await?,
+            Some(object) => Subject::load(visit, self.action, object).await?,
             None => Subject::default(),
         };
         subject.placeholders.extend(self.defaults.clone());

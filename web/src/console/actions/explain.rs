@@ -20,10 +20,7 @@ use crate::console::{
 
 /// What would happen, or why it would be refused.
 pub(crate) async fn preview(visit: &PageRequest, operation: Operation) -> Markup {
-    let has_jobs_of_its_own = matches!(
-        operation,
-        Operation::NodeEvacuate(_) | Operation::NodeMaintenance(NodeMaintenance { on: true, .. })
-    );
+    let children = children(&operation);
     let size = size_of_new_instance(&operation);
     if visit.roles().is_confined() {
         return html! { @if let Some(size) = size { p { (size) } } };
@@ -40,14 +37,28 @@ pub(crate) async fn preview(visit: &PageRequest, operation: Operation) -> Markup
     match ask(&visit.data.master, explain).await {
         Ok(explained) => html! {
             @if let Some(size) = size { p { (size) } }
-            @if has_jobs_of_its_own { p { "Each move runs its own pre hooks, which can deny it." } }
-            (shown(&explained, has_jobs_of_its_own))
+            @if let Some(children) = children { p { (children) } }
+            (shown(&explained, children.is_some()))
         },
+        // Nothing has been entered yet.
+        Err(status) if !visit.has("form") && status.message().contains("nothing to change") => html! {},
         Err(status) => {
             let why = format!("This would be refused: {}", status.message().trim_start_matches("refused: "));
             error(&why)
         }
     }
+}
+
+/// Describes the hooks of the jobs that an operation submits, if it submits any.
+fn children(operation: &Operation) -> Option<&'static str> {
+    if matches!(operation, Operation::InstanceWhileStopped(_) | Operation::InstanceRebuild(_)) {
+        return Some("The pre hooks of each step can deny it. They are asked before the guest is shut down.");
+    }
+    matches!(
+        operation,
+        Operation::NodeEvacuate(_) | Operation::NodeMaintenance(NodeMaintenance { on: true, .. })
+    )
+    .then_some("Each move runs its own pre hooks, which can deny it.")
 }
 
 /// Describes what the defaults come to, since the image and the pool change them.

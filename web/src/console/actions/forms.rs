@@ -180,12 +180,12 @@ impl Field {
             Kind::Password => labelled(
                 html! { input type="password" name=(name) required[self.is_required] autocomplete="new-password"; },
             ),
-            Kind::Project if visit.roles().is_restricted() => labelled(select(
-                name,
-                value,
-                None,
-                visit.roles().operated().map(|project| (project, project)),
-            )),
+            // The hint is about leaving it empty, which a member cannot.
+            Kind::Project if visit.roles().is_restricted() => {
+                let projects =
+                    select(name, value, None, visit.roles().operated().map(|project| (project, project)));
+                html! { label { span { (self.label) } (projects) } }
+            }
             Kind::Project => labelled(text(Some(format!("{:?}", Suggest::Projects)))),
             Kind::Name(kind) => labelled(text(Some(format!("{kind:?}")))),
             Kind::Lines => labelled(html! { textarea name=(name) rows="3" spellcheck="false" { (value) } }),

@@ -23,7 +23,7 @@ pub(crate) mod projects;
 pub(crate) mod remotes;
 pub(crate) mod schedules;
 mod secrets;
-mod stopped;
+
 pub(crate) mod storage;
 mod subject;
 mod submit;

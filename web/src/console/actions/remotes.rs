@@ -155,7 +155,7 @@ pub(crate) const REMOVE: Action = Action {
     scope: Scope::Cluster(Tab::BACKUPS),
     name: "remove-remote",
     title: "Remove remote",
-    about: "The cluster forgets the remote and its key. The repository stays.",
+    about: "The cluster forgets the remote and its key. The repository stays, and only your copy of the key opens it.",
     is_harsh: true,
     row: &ops::RemoteRemove::ROW,
     fields: &[NAME],

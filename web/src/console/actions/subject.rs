@@ -9,13 +9,14 @@ use muster_core::{
 };
 use muster_proto::{
     convert::params::{resolved, settings},
-    v1::{Parameter, ProjectInfo},
+    v1::{Parameter, ProjectInfo, RemoteSettings},
 };
 
 use super::{
-    action::Scope,
-    forms::{BACKEND, FENCED, Field, HYPERVISOR, NIC, Placeholders},
+    action::{Action, Scope},
+    forms::{BACKEND, FENCED, Field, HYPERVISOR, Kind, NIC, Placeholders},
     projects::allowed_text,
+    remotes,
     secrets::{PRESENT_PASSWORD, is_own_account},
 };
 use crate::{
@@ -37,12 +38,25 @@ pub(super) struct Subject {
     /// The project of an instance.
     pub(super) project: Option<String>,
     pub(super) placeholders: Placeholders,
+    /// Whether the user has no remote to choose.
+    lacks_remotes: bool,
+}
+
+fn chooses_remote(field: &Field) -> bool {
+    field.name == "remote" && !matches!(field.kind, Kind::Fixed)
 }
 
 impl Subject {
-    pub(super) async fn load(visit: &PageRequest, scope: Scope, name: &str) -> Result<Self, Refusal> {
+    pub(super) async fn load(visit: &PageRequest, action: &Action, name: &str) -> Result<Self, Refusal> {
         let mut subject = Self::default();
-        match scope {
+        let edits_remote = action.row == remotes::EDIT.row;
+        if edits_remote || action.fields.iter().any(chooses_remote) {
+            let all = visit.data.offsite().await?.remotes;
+            subject.lacks_remotes = all.is_empty();
+            let edited = all.into_iter().find(|it| edits_remote && it.name == visit.value("name"));
+            edited.and_then(|it| it.settings).into_iter().for_each(|it| subject.show_remote(it));
+        }
+        match action.scope {
             Scope::Object(Tab::INSTANCES) => subject.load_instance(visit, name).await?,
             Scope::Object(Tab::NODES) => {
                 let node = visit.data.node(name).await?;
@@ -80,7 +94,7 @@ impl Subject {
         match field.name {
             name if name == FENCED.name => self.is_offline,
             name if name == PRESENT_PASSWORD.name => is_own_account(visit),
-            _ => true,
+            _ => !(self.lacks_remotes && chooses_remote(field)),
         }
     }
 
@@ -119,6 +133,17 @@ impl Subject {
         }
         self.contents = instance_table(&[instance]);
         Ok(())
+    }
+
+    fn show_remote(&mut self, remote: RemoteSettings) {
+        let count = |kept: Option<u32>| kept.map(|it| it.to_string());
+        self.show([
+            ("location", remote.location),
+            ("node", remote.node),
+            ("keep_daily", count(remote.keep_daily)),
+            ("keep_weekly", count(remote.keep_weekly)),
+            ("keep_monthly", count(remote.keep_monthly)),
+        ]);
     }
 
     fn show_project(&mut self, project: ProjectInfo) {

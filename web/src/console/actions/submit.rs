@@ -24,7 +24,7 @@ use super::{
     action::{Action, Scope},
     batch::{self, Batch, request},
     confirm::{Confirmation, IN_TURN, Target},
-    problems, remotes, secrets, stopped, targets,
+    problems, remotes, secrets, targets,
 };
 use crate::{
     answer::{Body, Refusal},
@@ -153,8 +153,9 @@ async fn run_action(
     let reason = visit.value("reason").to_owned();
     match &confirmation.target {
         Target::One(object) => {
-            let operation = confirmation.operation(visit, object)?;
-            let id = stopped::submit(visit, object, request(operation.clone(), &reason, id)).await?;
+            let operation = confirmation.operation(visit, object).await?;
+            let asked = request(operation.clone(), &reason, id);
+            let id = muster_client::submit(&visit.data.master, asked, |_| {}).await?;
             let job = outcome(visit, id, OUTCOME_WAIT).await;
             if let Some(why) = job.as_ref().and_then(objection) {
                 return form_again(entered, confirmation, StatusCode::CONFLICT, why).await;
@@ -169,8 +170,10 @@ async fn run_action(
         }
         Target::Selection(names) if names.is_empty() => Err(Refusal::bad("select at least one instance")),
         Target::Selection(names) => {
-            let jobs = names.iter().map(|name| Ok((name.clone(), confirmation.operation(visit, name)?)));
-            let jobs = jobs.collect::<Result<Vec<_>, Refusal>>()?;
+            let mut jobs = Vec::new();
+            for name in names {
+                jobs.push((name.clone(), confirmation.operation(visit, name).await?));
+            }
             let stages = if visit.switch(IN_TURN.name) {
                 jobs.into_iter().map(|job| vec![job]).collect()
             } else {

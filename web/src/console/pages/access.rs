@@ -47,8 +47,8 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
         @if has_accounts { (section("API tokens", html! {}, tokens)) }
         @else { p .more { "Only users that the cluster stores have API tokens. An admin can add one." } }
         @if is_admin {
-            @let is_required = all.login_policy.as_ref().is_some_and(|it| it.requires_second_factor);
-            (section("Login policy", SET_POLICY.button(visit, ""), html! { p { "A second factor is " @if is_required { "required." } @else { "optional." } } }))
+            @let rule = if all.login_policy.as_ref().is_some_and(|it| it.requires_second_factor) { "required" } else { "optional" };
+            (section("Login policy", SET_POLICY.button_with(visit, "", SET_POLICY.title, &[("second_factor", rule)]), html! { p { "A second factor is " (rule) "." } }))
             (section("Single sign-on", html! {}, provider(all.oidc.as_ref())))
             h2 { "Sessions" }
             form .search method="post" action="/console/end-sessions" {

@@ -17,7 +17,7 @@ use crate::{
         request::PageRequest,
         ui::{
             Column, List, Order, Page, Severity, Tab, badge, link, message, moment, name, section, table,
-            title,
+            title, utc,
         },
     },
 };
@@ -283,7 +283,8 @@ pub(super) fn rows<'a>(
 ) -> Markup {
     let rows = exports.map(|it| {
         let number = it.generation.as_ref().map(|it| it.number.to_string()).unwrap_or_default();
-        let which = [("node", it.node.as_str()), ("generation", &number), ("export", &it.uuid), ("project", &it.project)];
+        let when = utc(it.created_ms);
+        let which = [("node", it.node.as_str()), ("generation", &number), ("taken", &when), ("export", &it.uuid), ("project", &it.project)];
         let visit = &visit.within(&it.project);
         let (kind, stored) = match &it.generation {
             Some(it) => (format!("generation {number}"), byte_count(it.stored_bytes)),

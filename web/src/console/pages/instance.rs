@@ -26,7 +26,7 @@ use crate::{
         request::{PageRequest, address, encoded},
         ui::{
             Page, Severity, Tab, badge, error, facts, link, links, moment, name, section,
-            status::instance_badge, table, tags, text, title,
+            status::instance_badge, table, tags, text, title, utc,
         },
     },
 };
@@ -199,7 +199,7 @@ fn snapshots(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
         return html! {};
     }
     let rows = instance.snapshots.iter().rev().map(|it| {
-        let which = &[("name", it.name.as_str())];
+        let which = &[("name", it.name.as_str()), ("taken", &utc(it.created_ms))];
         let buttons = html! {
             @if !is_protected(instance) { (ROLL_BACK.button_with(visit, &instance.name, ROLL_BACK.title, which)) }
             (CLONE.button_with(visit, &instance.name, CLONE.title, &[("snapshot", &it.name)]))

@@ -12,7 +12,7 @@ use crate::{
             remotes::{ADD, EDIT, REMOVE},
         },
         request::{PageRequest, address},
-        ui::{Severity, badge, error, link, message, moment, name, section, table},
+        ui::{Severity, badge, error, link, message, moment, name, section, table, utc},
     },
 };
 
@@ -76,8 +76,8 @@ pub(super) async fn backups(visit: &PageRequest, instance: &str) -> Result<Marku
     let node = remote.settings.as_ref().map_or("", |it| it.node());
     let rows = listed.backups.iter().rev().filter_map(|backup| {
 let label = backup.label.as_ref()?;
-let number = label.generation.to_string();
-let which = [("remote", remote.name.as_str()), ("node", node), ("generation", &number), ("export", &label.id)];
+        let (number, when) = (label.generation.to_string(), utc(label.created_ms));
+        let which = [("remote", remote.name.as_str()), ("node", node), ("generation", &number), ("taken", &when), ("export", &label.id)];
         let buttons = html! {
             @if !backup.is_removed { (RESTORE_IN_PLACE.button_with(visit, instance, RESTORE_IN_PLACE.title, &which)) }
             (RESTORE.button_with(visit, instance, RESTORE.title, &which))

@@ -12,6 +12,6 @@ pub(crate) use self::{
     list::{Column, List, Order},
     widgets::{
         Severity, badge, capitalized, error, facts, link, links, loaded, message, moment, name, section,
-        table, tags, text, title, usage,
+        table, tags, text, title, usage, utc,
     },
 };

@@ -16,7 +16,12 @@ const LINKS_MAX: usize = 50;
 /// A time, without fractions of a second.
 pub(crate) fn moment(ms: u64) -> Markup {
     let exact = rfc3339(ms / 1000 * 1000);
-    html! { time datetime=(exact) { (exact.replace('T', " ").trim_end_matches('Z')) } }
+    html! { time datetime=(exact) { (utc(ms)) } }
+}
+
+/// Returns a time as pages show it: `2026-03-01 12:00:00`.
+pub(crate) fn utc(ms: u64) -> String {
+    rfc3339(ms / 1000 * 1000).replace('T', " ").replace('Z', "")
 }
 
 /// A part of something in the unit in which the whole is told, so that nobody has to calculate.

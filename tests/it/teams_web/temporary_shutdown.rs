@@ -1,0 +1,85 @@
+//! The console's actions that need a stopped guest, on a running one.
+
+use std::fs;
+
+use muster_proto::v1::JobStatus;
+
+use super::{add_user, http::Client};
+use crate::{
+    backups::disk_files,
+    harness::cluster::{Cluster, wait_for},
+    web::{Web, serve},
+};
+
+const ROLL_BACK: &str = "/console/instances/web1/rollback";
+
+/// Returns a cluster whose guest has grown from 64 to 128 MiB since its snapshot .
+fn site() -> (Cluster, Web, Client) {
+    let cluster = Cluster::up(2);
+    cluster.ok("project add shop --allow images --quota images=1M");
+    cluster.ok("instance add -t file -s 2M -m 64M -o none -n node1 --project shop web1");
+    cluster.ok("instance snapshot create web1 small");
+
+    cluster.ok("instance modify -m 128M web1");
+    add_user(&cluster, "ann", "--project shop --role operator");
+    let web = serve(&cluster, "");
+    let ann = Client::logged_in(&web, "ann");
+    (cluster, web, ann)
+}
+
+/// Waits for the newest workflow, and returns how it has ended.
+fn outcome(cluster: &Cluster) -> JobStatus {
+    let workflows = cluster.jobs().into_iter().filter(|job| job.op_id == "OP_INSTANCE_WHILE_STOPPED");
+    cluster.job_end(workflows.map(|job| job.id).max().unwrap()).status()
+}
+
+fn state(cluster: &Cluster) -> (String, u64) {
+    let web1 = cluster.instance("web1");
+    (web1.status, web1.memory_mib)
+}
+
+#[test]
+fn a_denial_or_a_refusal_costs_no_restart() {
+    let (cluster, web, ann) = site();
+    for directory in ["instance-rollback-pre.d", "instance-start-pre.d", "instance-shutdown-pre.d"] {
+        cluster.script(1, directory, "10-no", "exit 1");
+        ann.post(&web, ROLL_BACK, &format!("confirm=web1&name=small&form={directory}"));
+        assert_eq!(outcome(&cluster), JobStatus::Error, "{directory}");
+        cluster.unscript(1, directory, "10-no");
+    }
+    ann.post(&web, ROLL_BACK, "confirm=web1&name=absent");
+    assert_eq!(outcome(&cluster), JobStatus::Error);
+    cluster.ok("project modify shop --allow none");
+    ann.post(&web, "/console/instances/web1/make-image", "name=golden").has("--allow");
+    let is_shutdown = |job: &muster_proto::v1::Job| job.op_id == "OP_INSTANCE_SHUTDOWN";
+    assert!(cluster.jobs().into_iter().filter(is_shutdown).all(|job| job.status() == JobStatus::Error));
+    assert_eq!(state(&cluster), ("running".to_owned(), 128));
+}
+
+#[test]
+fn the_guest_starts_after_a_failed_job() {
+    let (cluster, web, ann) = site();
+    let noise = Vec::from_iter((0..1_u32 << 17).flat_map(|_| *uuid::Uuid::new_v4().as_bytes()));
+    fs::write(&disk_files(&cluster, "web1")[0], noise).unwrap();
+    // Only the capture itself finds that the image exceeds the quota.
+    ann.post(&web, "/console/instances/web1/make-image", "name=golden");
+    assert_eq!(outcome(&cluster), JobStatus::Error);
+    let web1 = cluster.instance("web1");
+    assert!(web1.status == "running" && web1.running.unwrap().pending.is_empty(), "it has been restarted");
+}
+
+#[test]
+fn a_drained_queue_and_a_dead_master_do_not_leave_the_guest_down() {
+    let (cluster, web, ann) = site();
+    let (reached, gate) = (cluster.dir().join("reached"), cluster.dir().join("gate"));
+    let wait = format!("touch {}; until [ -e {} ]; do sleep 0.1; done", reached.display(), gate.display());
+    cluster.script(1, "instance-shutdown-post.d", "10-wait", &wait);
+    ann.post(&web, ROLL_BACK, "confirm=web1&name=small").is(303);
+    wait_for("the shutdown", || reached.exists());
+    cluster.ok("cluster queue drain");
+    cluster.devcluster(&["kill", "master"]).exits(0);
+    fs::write(gate, "").unwrap();
+    cluster.devcluster(&["start", "master"]).exits(0);
+    assert_eq!(outcome(&cluster), JobStatus::Success);
+    assert_eq!(state(&cluster), ("running".to_owned(), 64));
+}
