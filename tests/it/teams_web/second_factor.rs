@@ -75,6 +75,8 @@ fn a_user_sets_up_a_factor_in_the_browser() {
     let Some(browser) = Browser::logged_in(&web, "ann") else { return };
     browser.visit("access");
     browser.press("Set up second factor");
+    browser.see(&["Continue"]);
+    browser.fits("second-factor-login");
     browser.enter("name", "ann");
     browser.enter("password", "ann");
     browser.press("Continue");

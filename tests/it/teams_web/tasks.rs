@@ -122,6 +122,47 @@ fn protects_guests(cluster: &Cluster, browser: &Browser, images: &str) {
     cluster.ok("backup schedule status").says(&["web1"]);
 }
 
+fn page_fits(browser: &Browser, name: &str) {
+    browser.run("document.querySelectorAll('form > details').forEach(it => it.open = true)");
+    browser.fits(&name.replace(['/', '?', '=', '#', ' '], "-"));
+}
+
+/// Checks the forms behind an instance's buttons, a refused form, and the banner of a job.
+fn forms_fit(browser: &Browser, user: &str) {
+    for button in [
+        "Rename",
+        "Edit SSH keys",
+        "Reinstall",
+        "Make image",
+        "Restore in place",
+        "Restore as new",
+        "Back up",
+        "Change CD-ROM",
+        "Leave schedule",
+    ] {
+        browser.visit(WEB1);
+        browser.press(button);
+        browser.until("return !!document.querySelector('form[data-check]')");
+        page_fits(browser, &format!("{user}-{button}"));
+    }
+    browser.confirm(&[]);
+    browser.visit("instances/web1/backup");
+    browser
+        .until("return !!document.querySelector('[name=node]') && !document.querySelector('[name=remote]')");
+    browser.act(WEB1, "Take snapshot", &[]);
+    page_fits(browser, &format!("{user}-banner"));
+    for button in ["Roll back", "Join schedule"] {
+        browser.visit(WEB1);
+        browser.press(button);
+        browser.until("return !!document.querySelector('form[data-check]')");
+        page_fits(browser, &format!("{user}-{button}"));
+    }
+    browser.visit("instances/web1/rename");
+    browser.enter("name", "other\n");
+    browser.see(&["Nothing was changed"]);
+    page_fits(browser, &format!("{user}-refused"));
+}
+
 fn pages_fit(browser: &Browser, user: &str, more: &[&str]) {
     let pages = [
         "",
@@ -129,18 +170,22 @@ fn pages_fit(browser: &Browser, user: &str, more: &[&str]) {
         "new-instance",
         "instances/web1/modify",
         "images",
+        "upload-image",
         "backups",
         "backups/web1",
         "access",
         "projects/shop",
         "new-user",
+        "new-grant?project=shop",
         "jobs/12",
+        &format!("set-password?user={user}"),
     ];
     for page in pages.iter().chain(more) {
         browser.visit(page);
-        browser.run("document.querySelectorAll('form > details').forEach(it => it.open = true)");
-        browser.fits(&format!("{user}-{}", page.replace(['/', '?', '='], "-")));
+        browser.until("return !document.querySelector('#preview .error')");
+        page_fits(browser, &format!("{user}-{page}"));
     }
+    forms_fit(browser, user);
     browser.visit(&format!("new-token?user={user}"));
     browser.enter("name", "laptop");
     browser.press("Add token");
@@ -181,7 +226,7 @@ mod long {
         browser.enter("name", "ci");
         browser.press("Add user");
         browser.see(&["success", "shop.ci"]);
-        pages_fit(browser, "ann", &[]);
+        pages_fit(browser, "ann", &["edit-user?user=shop.ci"]);
         token_works_from_a_laptop(&cluster, browser);
     }
 
@@ -220,6 +265,10 @@ mod long {
             &[
                 "notifications",
                 "target?kind=mail",
+                "target?kind=webhook",
+                "target?kind=heartbeat",
+                "edit-user?user=ann",
+                "login-policy",
                 "new-remote",
                 "new-schedule",
                 "new-project",
@@ -249,6 +298,13 @@ mod long {
         browser.press("Add remote");
         browser.see(&["success", "vault"]);
         browser.act("projects/shop", "Modify", &[("remotes", "vault")]);
+        for button in ["Edit", "Remove"] {
+            browser.visit("backups");
+            browser.click(&format!("//tr[contains(., 'vault')]//a[.='{button}']"));
+            browser.see(&[&format!("{button} remote")]);
+            browser.until("return [...document.querySelectorAll('[name=location]')].every(it => it.placeholder.endsWith('/repo'))");
+            page_fits(browser, &format!("boss-{button}-remote"));
+        }
         browser.press("Log out");
         browser.log_in("ann");
         browser.act(WEB1, "Back up", &[("remote", "vault")]);
@@ -260,8 +316,15 @@ mod long {
         browser.see(&["On remote vault"]);
         browser.fits("ann-off-site");
         browser.press("Restore in place");
+        browser.until("return document.querySelector('[name=taken]').value.startsWith('20')");
         browser.confirm(&[("confirm", "web1")]);
         assert!(fs::read(&disk_files(&cluster, "web1")[0]).unwrap() == vec![9; 1 << 20]);
+        browser.press("Log out");
+        browser.log_in("boss");
+        browser.visit("backups/web1?remote=vault");
+        browser.fits("boss-off-site");
+        browser.press("Log out");
+        browser.log_in("ann");
         browser.act("backups/web1?remote=vault", "Restore as new", &[("name", "web2")]);
         assert!(fs::read(&disk_files(&cluster, "web2")[0]).unwrap() == vec![9; 1 << 20]);
     }
