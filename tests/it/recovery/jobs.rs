@@ -192,6 +192,11 @@ fn a_job_that_is_blocked_on_the_dead_node_is_given_up() {
 
 #[track_caller]
 fn is_suspended_until_continued(cluster: &Cluster) {
+    // A node that has not answered the new master gets five minutes to boot.
+    wait_for("the new master has heard from node4", || {
+        let log = cluster.log("master");
+        log.rsplit("this is the master").next().unwrap().contains("heartbeats of recovery node=node4")
+    });
     cluster.devcluster(&["kill", "node4"]).exits(0);
     shows(cluster, "instance list -o recovery", "suspended");
     cluster.gnt("cluster verify").says(&["recovery is suspended"]);

@@ -135,7 +135,12 @@ impl Reconciler {
             |node: &NodeName| self.handle.nodes.state(node).is_some_and(|(state, _)| state.stopping);
         while let Some(answer) = self.questions.try_join_next() {
             match answer {
-                Ok(Answer::Heartbeat(node, Some(at))) => silences.heard(&node, is_stopping(&node), at),
+                Ok(Answer::Heartbeat(node, Some(at))) => {
+                    if silences.is_unheard(&node) {
+                        tracing::info!(%node, "a node answers the heartbeats of recovery");
+                    }
+                    silences.heard(&node, is_stopping(&node), at);
+                }
                 // It announced its shutdown after its last answer.
                 Ok(Answer::Heartbeat(node, None)) if is_stopping(&node) => {
                     silences.excuses.insert(node, Excuse::Shutdown);

@@ -112,6 +112,11 @@ impl Silences {
         }
     }
 
+    /// Whether a node that gets heartbeats has yet to answer one.
+    pub fn is_unheard(&self, node: &NodeName) -> bool {
+        self.tracks.get(node).is_some_and(|track| track.answers_since.is_none())
+    }
+
     /// Notes the answer to a heartbeat.
     pub fn heard(&mut self, node: &NodeName, is_stopping: bool, now: Instant) {
         let Some(track) = self.tracks.get_mut(node) else { return };
