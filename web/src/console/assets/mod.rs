@@ -21,6 +21,7 @@ const ASSETS: &[(&str, &str, &str)] = &[
     ("lists.js", JAVASCRIPT, include_str!("lists.js")),
     ("transfer.js", JAVASCRIPT, include_str!("transfer.js")),
     ("ova.js", JAVASCRIPT, include_str!("ova.js")),
+    ("tar.js", JAVASCRIPT, include_str!("tar.js")),
     ("upload.js", JAVASCRIPT, include_str!("upload.js")),
     ("viewer.js", JAVASCRIPT, include_str!("viewer.js")),
     ("screen.js", JAVASCRIPT, include_str!("screen.js")),
