@@ -39,6 +39,18 @@ const TAGS: Field =
 const DAILY: Field = optional("keep_daily", "Daily backups to keep", "By default 7", Kind::Text);
 const WEEKLY: Field = optional("keep_weekly", "Weekly backups to keep", "By default 4", Kind::Text);
 
+const fn fields(name: Field) -> [Field; 7] {
+    [
+        name,
+        STORE,
+        row(&[AT, ZONE]),
+        INSTANCES,
+        row(&[TAGS, PROJECTS]),
+        row(&[DAILY, WEEKLY]),
+        row(&[REMOTE, LOCKED]),
+    ]
+}
+
 fn schedule(form: &PageRequest) -> Result<v1::ScheduleSettings, Refusal> {
     let list = |name| form.has(name).then(|| v1::TextList { items: form.words(name) });
     Ok(v1::ScheduleSettings {
@@ -63,15 +75,7 @@ pub(crate) const ADD_SCHEDULE: Action = Action {
     about: "Backs up instances once a day, while they run.",
     is_harsh: false,
     row: &ops::ScheduleAdd::ROW,
-    fields: &[
-        required("name", "Name", "", Kind::Text),
-        STORE,
-        row(&[AT, ZONE]),
-        INSTANCES,
-        row(&[TAGS, PROJECTS]),
-        row(&[DAILY, WEEKLY]),
-        row(&[REMOTE, LOCKED]),
-    ],
+    fields: &fields(required("name", "Name", "", Kind::Text)),
     operation: |_, form| {
         Ok(Operation::ScheduleAdd(v1::ScheduleAdd {
             name: form.value("name").to_owned(),
@@ -87,15 +91,7 @@ pub(crate) const EDIT_SCHEDULE: Action = Action {
     about: "If you keep fewer backups, the next run deletes the others.",
     is_harsh: false,
     row: &ops::ScheduleModify::ROW,
-    fields: &[
-        SCHEDULE,
-        STORE,
-        row(&[AT, ZONE]),
-        INSTANCES,
-        row(&[TAGS, PROJECTS]),
-        row(&[DAILY, WEEKLY]),
-        row(&[REMOTE, LOCKED]),
-    ],
+    fields: &fields(SCHEDULE),
     operation: |_, form| {
         Ok(Operation::ScheduleModify(v1::ScheduleModify {
             name: form.value("name").to_owned(),
