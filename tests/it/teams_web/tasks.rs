@@ -311,6 +311,7 @@ mod long {
         wait_for("the upload", || cluster.ok("backup remote backups vault").stdout.contains("web1"));
         cluster.ok("backup remove -f --all web1");
         fs::write(&disk_files(&cluster, "web1")[0], vec![1; 1 << 20]).unwrap();
+        cluster.ok("instance start web1");
         browser.visit("backups/web1");
         browser.press("List vault");
         browser.see(&["On remote vault"]);
@@ -319,6 +320,7 @@ mod long {
         browser.until("return document.querySelector('[name=taken]').value.startsWith('20')");
         browser.confirm(&[("confirm", "web1")]);
         assert!(fs::read(&disk_files(&cluster, "web1")[0]).unwrap() == vec![9; 1 << 20]);
+        assert_eq!(cluster.instance("web1").status, "running");
         browser.press("Log out");
         browser.log_in("boss");
         browser.visit("backups/web1?remote=vault");

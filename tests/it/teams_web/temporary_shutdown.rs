@@ -1,6 +1,6 @@
 //! The console's actions that need a stopped guest, on a running one.
 
-use std::fs;
+use std::{fs, path::PathBuf};
 
 use muster_proto::v1::JobStatus;
 
@@ -68,18 +68,48 @@ fn the_guest_starts_after_a_failed_job() {
     assert!(web1.status == "running" && web1.running.unwrap().pending.is_empty(), "it has been restarted");
 }
 
-#[test]
-fn a_drained_queue_and_a_dead_master_do_not_leave_the_guest_down() {
-    let (cluster, web, ann) = site();
+/// Begins a rollback, and holds it after the shutdown until the returned file exists.
+fn held_after_shutdown(cluster: &Cluster, web: &Web, ann: &Client) -> PathBuf {
     let (reached, gate) = (cluster.dir().join("reached"), cluster.dir().join("gate"));
     let wait = format!("touch {}; until [ -e {} ]; do sleep 0.1; done", reached.display(), gate.display());
     cluster.script(1, "instance-shutdown-post.d", "10-wait", &wait);
-    ann.post(&web, ROLL_BACK, "confirm=web1&name=small").is(303);
+    ann.post(web, ROLL_BACK, "confirm=web1&name=small").is(303);
     wait_for("the shutdown", || reached.exists());
+    gate
+}
+
+#[test]
+fn a_drained_queue_and_a_dead_master_do_not_leave_the_guest_down() {
+    let (cluster, web, ann) = site();
+    let gate = held_after_shutdown(&cluster, &web, &ann);
     cluster.ok("cluster queue drain");
     cluster.devcluster(&["kill", "master"]).exits(0);
     fs::write(gate, "").unwrap();
     cluster.devcluster(&["start", "master"]).exits(0);
     assert_eq!(outcome(&cluster), JobStatus::Success);
     assert_eq!(state(&cluster), ("running".to_owned(), 64));
+}
+
+#[test]
+fn a_backup_that_comes_between_the_jobs_does_no_harm() {
+    let (cluster, web, ann) = site();
+    let gate = held_after_shutdown(&cluster, &web, &ann);
+    let backup = cluster.submit("backup export -n node2 --incremental web1");
+    fs::write(gate, "").unwrap();
+    assert_eq!(
+        (outcome(&cluster), cluster.job_end(backup).status()),
+        (JobStatus::Success, JobStatus::Success)
+    );
+    assert_eq!(state(&cluster), ("running".to_owned(), 64));
+}
+
+#[test]
+fn a_dead_node_fails_the_workflow_and_leaves_the_instance_as_it_was() {
+    let (cluster, web, ann) = site();
+    held_after_shutdown(&cluster, &web, &ann);
+    cluster.devcluster(&["kill", "node1"]).exits(0);
+    assert_eq!(outcome(&cluster), JobStatus::Error);
+    cluster.devcluster(&["start", "node1"]).exits(0);
+    wait_for("the start", || cluster.gnt("instance start web1").status.success());
+    assert_eq!(state(&cluster), ("running".to_owned(), 128));
 }
