@@ -39,16 +39,21 @@ async def register(soak, name, content):
     return instance
 
 
+def hardware(tag):
+    """Returns the options that give a guest the machine for the writer with this tag."""
+    # The BIOS needs ten times the CPU time for a write to a virtio disk.
+    options = f"-H machine_version={'q35' if tag % 4 == 1 else 'pc,disk_type=ide'} -m 16 --no-nics"
+    options += " -H tpm=true,accel=tcg" if tpm.is_used(tag) else ""
+    return options + (" -B memory_ceiling=1G,vcpus_ceiling=2 -H balloon=true" if tag % 3 == 0 else "")
+
+
 async def create(soak, name=None, template=None):
     tag = next(soak.tags)
     name, random = name or f"vm{tag}", soak.stream(f"tag {tag}")
-    # The BIOS needs ten times the CPU time for a write to a virtio disk.
-    machine, disks = ("q35", 1) if tag % 4 == 1 else ("pc,disk_type=ide", random.choice([1, 1, 2]))
+    disks = 1 if tag % 4 == 1 else random.choice([1, 1, 2])
     soak.cluster.define_os(f"writer{tag}", writer.installation(tag, disks))
-    options = f"{placement(random, template)} -H machine_version={machine} -m 16 --no-nics -o writer{tag}"
+    options = f"{placement(random, template)} {hardware(tag)} -o writer{tag}"
     options += "".join(f" --disk {index}:size={writer.DISK_MIB}M" for index in range(disks))
-    options += " -H tpm=true,accel=tcg" if tpm.is_used(tag) else ""
-    options += " -B memory_ceiling=1G,vcpus_ceiling=2 -H balloon=true" if tag % 3 == 0 else ""
     if "mirror" in options and len(soak.cluster.masters) > 1 and random.random() < 0.7:
         options += " -B on_failure=recover"
     if await soak.jobs.run(f"instance add {options} --no-start {name}"):
@@ -252,6 +257,23 @@ async def clone(soak, instance, _info):
     if await soak.jobs.run(f"instance clone {flags} --keep-tpm --no-start {instance.name} {name}"):
         await register(soak, name, content)
         await remove(soak, instance)
+
+
+@ACTIONS.entry(1)
+async def capture(soak, instance, _info):
+    """Makes an image during a temporary shutdown. If that has all of the instance's data, reinstalls it from the image."""
+    image, content = f"image{next(soak.numbers)}", instance.content
+    instance.may_boot = True
+    steps = await soak.jobs.apply({"capture": {"instance": instance.name, "name": image}})
+    if not any("OS_CAPTURE" in step for step in steps):
+        return
+    if content.volumes == 1:
+        name = f"from-{image}"
+        options = f"{placement(instance.random)} {hardware(content.tag)} -o {image} -s {content.sizes_mib[0]}M"
+        if await soak.jobs.run(f"instance add {options} --no-start {name}"):
+            await register(soak, name, content)
+            await remove(soak, instance)
+    await soak.jobs.run(f"os remove -f {image}")
 
 
 @ACTIONS.entry(1, COPIES)

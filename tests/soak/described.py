@@ -1,4 +1,7 @@
-"""Submits a description with the Python package, and prints the job's ID: described.py PACKAGE_DIR JSON --reason TEXT."""
+"""Submits a description with the Python package, and prints the job's ID: described.py PACKAGE_DIR JSON --reason TEXT.
+
+`{"capture": FIELDS}` stands for a capture during a temporary shutdown.
+"""
 
 import argparse
 import importlib
@@ -15,7 +18,10 @@ muster = importlib.import_module("muster")
 
 try:
     with muster.connect(timeout=20) as client:
-        plan = client.plan_instance(arguments.description)
-        print("JobID:", client.submit(plan.submit, reason=arguments.reason))
+        if "capture" in arguments.description:
+            operation = muster.v1.InstanceWhileStopped(os_capture=arguments.description["capture"])
+        else:
+            operation = client.plan_instance(arguments.description).submit
+        print("JobID:", client.submit(operation, reason=arguments.reason))
 except muster.Error as error:
     print(error, file=sys.stderr)
