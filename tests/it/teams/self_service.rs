@@ -1,8 +1,11 @@
 //! A member's restores, schedules and images, and the command line on a member's machine.
 
-use std::fs;
+use std::{
+    fs,
+    os::unix::fs::{FileExt, MetadataExt},
+};
 
-use super::{ADD, Member};
+use super::{ADD, Member, take_over};
 use crate::{
     backups::disk_files,
     harness::cluster::{Cluster, wait_for},
@@ -76,6 +79,36 @@ fn a_projects_images_need_a_grant_have_a_quota_and_stay_private() {
     lab.refused("os capture web1 lab.stolen", "there is no");
     lab.refused("os remove shop.base", "");
     shop.ok("os remove shop.base");
+}
+
+#[test]
+fn a_projects_image_keeps_its_data_and_its_owner_under_a_new_master() {
+    let cluster = Cluster::with(&["--nodes", "3", "--masters", "3"]);
+    let (shop, lab) = (Member::team(&cluster, "shop", "--allow images"), Member::team(&cluster, "lab", ""));
+    shop.ok("instance add -t file -s 1M -m 64M -o none --no-start web1");
+    fs::write(disk_files(&cluster, "web1").remove(0), vec![5; 1 << 20]).unwrap();
+    shop.ok("os capture web1 shop.golden");
+    take_over(&cluster);
+    shop.ok("instance add -t file -s 1M -m 64M -o shop.golden --no-start web2");
+    assert!(fs::read(disk_files(&cluster, "web2").remove(0)).unwrap() == vec![5; 1 << 20]);
+    lab.ok("os list").does_not_say("shop");
+}
+
+#[test]
+fn a_sparse_disk_of_2_tib_gives_a_small_image() {
+    const LAST_MIB: u64 = (2 << 40) - (1 << 20);
+    let cluster = Cluster::up(1);
+    cluster.ok("instance add -t file -n node1 -s 2T -m 64M -o none --no-start web1");
+    let disk = fs::File::options().write(true).open(disk_files(&cluster, "web1").remove(0)).unwrap();
+    disk.write_all_at(&vec![5; 1 << 20], LAST_MIB).unwrap();
+    cluster.ok("project add shop --allow images --quota images=8M");
+    cluster.ok("os capture --project shop web1 shop.large");
+    cluster.ok("instance add -t file -n node1 -s 2T -m 64M -o shop.large --project shop --no-start web2");
+    let (copy, mut last) =
+        (fs::File::open(disk_files(&cluster, "web2").remove(0)).unwrap(), vec![0; 1 << 20]);
+    copy.read_exact_at(&mut last, LAST_MIB).unwrap();
+    assert!(last == vec![5; 1 << 20]);
+    assert!(copy.metadata().unwrap().blocks() * 512 < 8 << 20);
 }
 
 #[test]

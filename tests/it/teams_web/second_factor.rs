@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     harness::cluster::{Cluster, run},
-    web::{Web, browser::Browser, serve},
+    web::{Web, browser::Browser, serve, serve_as},
 };
 
 /// Returns the code of the period that is `ahead` periods from now.
@@ -65,6 +65,27 @@ fn a_required_factor_is_set_up_and_a_password_alone_opens_nothing() {
     cluster.ok("user modify ann --reset-second-factor");
     assert!(session.get(&web, "/console").asks_for_login());
     Client::logged_in(&web, "ann");
+}
+
+#[test]
+fn a_new_master_requires_the_factor_and_refuses_used_codes() {
+    let cluster = Cluster::with(&["--nodes", "2", "--masters", "2"]);
+    add_user(&cluster, "ann", "--role reader");
+    cluster.ok("user policy --second-factor required");
+    let old = serve(&cluster, "");
+    let first = challenge(&old);
+    let key = first.between("id=\"key\">", "<");
+    let used = code(key, 0);
+    let enrolled = answer(&old, &first, &used).is(200);
+    let recovery = enrolled.between("id=\"codes\">", "\n");
+    answer(&old, &challenge(&old), recovery).is(303);
+
+    cluster.gnt_at(2, "cluster master-failover -f").exits(0);
+    let socket = cluster.node_dir(2).join("run/master.sock");
+    let new = serve_as(&cluster, "new", &socket.display().to_string(), "");
+    answer(&new, &challenge(&new).lacks("<svg"), &used).is(401);
+    answer(&new, &challenge(&new), recovery).is(401);
+    answer(&new, &challenge(&new), &code(key, 1)).is(303);
 }
 
 #[test]
