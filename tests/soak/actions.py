@@ -261,7 +261,7 @@ async def clone(soak, instance, _info):
 
 @ACTIONS.entry(1)
 async def capture(soak, instance, _info):
-    """Makes an image during a temporary shutdown. If that has all of the instance's data, reinstalls it from the image."""
+    """Makes an image during a temporary shutdown. An instance with one volume is then replaced by one from the image."""
     image, content = f"image{next(soak.numbers)}", instance.content
     instance.may_boot = True
     steps = await soak.jobs.apply({"capture": {"instance": instance.name, "name": image}})

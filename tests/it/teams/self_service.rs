@@ -96,17 +96,17 @@ fn a_projects_image_keeps_its_data_and_its_owner_under_a_new_master() {
 
 #[test]
 fn a_sparse_disk_of_2_tib_gives_a_small_image() {
-    const LAST_MIB: u64 = (2 << 40) - (1 << 20);
+    const LAST_MIB_OFFSET: u64 = (2 << 40) - (1 << 20);
     let cluster = Cluster::up(1);
     cluster.ok("instance add -t file -n node1 -s 2T -m 64M -o none --no-start web1");
     let disk = fs::File::options().write(true).open(disk_files(&cluster, "web1").remove(0)).unwrap();
-    disk.write_all_at(&vec![5; 1 << 20], LAST_MIB).unwrap();
+    disk.write_all_at(&vec![5; 1 << 20], LAST_MIB_OFFSET).unwrap();
     cluster.ok("project add shop --allow images --quota images=8M");
     cluster.ok("os capture --project shop web1 shop.large");
     cluster.ok("instance add -t file -n node1 -s 2T -m 64M -o shop.large --project shop --no-start web2");
     let (copy, mut last) =
         (fs::File::open(disk_files(&cluster, "web2").remove(0)).unwrap(), vec![0; 1 << 20]);
-    copy.read_exact_at(&mut last, LAST_MIB).unwrap();
+    copy.read_exact_at(&mut last, LAST_MIB_OFFSET).unwrap();
     assert!(last == vec![5; 1 << 20]);
     assert!(copy.metadata().unwrap().blocks() * 512 < 8 << 20);
 }
