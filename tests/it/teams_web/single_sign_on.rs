@@ -52,6 +52,7 @@ fn a_user_of_the_provider_works_in_one_project_and_forged_tokens_are_refused() {
     assert!(!browser.text().contains("blue"));
     browser.press("Create instance");
     browser.confirm(&[("name", "easel"), ("os", "none"), ("disk", "8M")]);
+    browser.visit("instances/easel");
     browser.see(&["oidc:ann.painters"]);
     assert_eq!(cluster.instance("easel").project, "redteam");
     browser.press("Overview");

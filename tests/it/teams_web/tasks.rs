@@ -39,6 +39,7 @@ fn creates_guests(cluster: &Cluster, browser: &Browser, images: &str) {
     let key = fs::read_to_string(cluster.dir().join("key.pub")).unwrap();
     let small = |name| vec![("name", name), ("project", "shop"), ("disk", "2M"), ("memory", "128M")];
     browser.act("images", "Create instance", &small("web1"));
+    browser.visit(WEB1);
     browser.see(&["No SSH key yet"]);
     browser.act(WEB1, "Edit SSH keys", &[("ssh_keys", key.trim())]);
     browser.see(&["ssh debian@192.0.2.2"]);
@@ -92,7 +93,6 @@ fn changes_guests(cluster: &Cluster, browser: &Browser) {
     assert_eq!((&web1.tags[..], web1.notes.as_str()), (&["prod".to_owned()][..], "The shop"));
     browser.act("instances/win1", "Shut down", &[]);
     browser.act("instances/win1", "Rename", &[("name", "win2")]);
-    assert!(browser.address().contains("/instances/win2?"));
     browser.act("instances/win2", "Reinstall", &[("os", "debian13"), ("confirm", "win2")]);
     assert_eq!((cluster.instance("win2").os.as_str(), cluster.instance("win2").admin_up), ("debian13", true));
     browser.act("instances/win2#state", "Remove", &[("confirm", "win2")]);

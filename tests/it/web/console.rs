@@ -16,19 +16,8 @@ fn wait_for_file(cluster: &Cluster, node: u32, directory: &str, then: &str) -> s
     file
 }
 
-/// What an operator does on a usual day, and what he sees of it.
-#[test]
-fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
-    let cluster = guests::cluster(2);
-    let web = serve(&cluster, "novnc_dir = '/nonexistent'\nxterm_dir = '/nonexistent'");
-    let Some(browser) = Browser::open(&format!("https://{}/", web.address)) else { return };
-    browser.enter("name", "writer");
-    browser.enter("password", "nonsense");
-    browser.press("Log in");
-    browser.see(&["wrong username or password"]);
-    browser.log_in("writer");
-    browser.see(&["dev", "2 of 2 nodes up"]);
-
+/// Creates an instance with the form, and opens its page.
+fn create_web1(cluster: &Cluster, browser: &Browser) {
     browser.visit("new-instance");
     browser.click("//summary[.='Storage and placement']");
     for (field, value) in [
@@ -45,8 +34,29 @@ fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     browser.see(&["This would be refused", "node9"]);
     browser.enter("primary", "node1");
     browser.see(&["No hook scripts run before this operation"]);
+    // A creation that outlasts the form's wait continues on the list.
+    let go = wait_for_file(cluster, 1, "instance-add-post.d", "exit 0");
     browser.press("Create instance");
+    browser.see(&["Creation of web1", "Any status"]);
+    fs::write(go, "").unwrap();
     browser.see(&["Creation of web1", "success"]);
+    browser.press("web1");
+}
+
+/// What an operator does on a usual day, and what he sees of it.
+#[test]
+fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
+    let cluster = guests::cluster(2);
+    let web = serve(&cluster, "novnc_dir = '/nonexistent'\nxterm_dir = '/nonexistent'");
+    let Some(browser) = Browser::open(&format!("https://{}/", web.address)) else { return };
+    browser.enter("name", "writer");
+    browser.enter("password", "nonsense");
+    browser.press("Log in");
+    browser.see(&["wrong username or password"]);
+    browser.log_in("writer");
+    browser.see(&["dev", "2 of 2 nodes up"]);
+
+    create_web1(&cluster, &browser);
 
     // The page has all that comes without being loaded again.
     let why = "no window for <img src=x onerror=document.title=1> today";

@@ -207,3 +207,19 @@ async fn run_plan(visit: &PageRequest) -> Result<Response<Body>, Refusal> {
         Submitted::Jobs(ids) => redirect(&batch::address(&ids), None),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::console::actions::creation::CREATE;
+
+    #[test]
+    fn a_form_leads_to_the_new_name_only_once_the_instance_has_it() {
+        let add = Operation::InstanceAdd(v1::InstanceAdd { name: "web2".to_owned(), ..Default::default() });
+        let rename = v1::InstanceRename { new_name: "web2".to_owned(), ..Default::default() };
+        for (operation, object) in [(add, ""), (Operation::InstanceRename(rename), "web1")] {
+            assert_eq!(destination(&CREATE, object, &operation, true), "/console/instances/web2");
+            assert_eq!(destination(&CREATE, object, &operation, false), "/console/instances");
+        }
+    }
+}
