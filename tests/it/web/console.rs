@@ -43,7 +43,7 @@ fn create_web1(cluster: &Cluster, browser: &Browser) {
     browser.press("web1");
 }
 
-/// What an operator does on a usual day, and what he sees of it.
+/// Follows an operator through a creation, a denied change, a canceled job and the serial console.
 #[test]
 fn an_instance_is_made_denied_a_change_typed_into_and_its_job_canceled() {
     let cluster = guests::cluster(2);
