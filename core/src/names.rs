@@ -56,6 +56,14 @@ fn label(what: &'static str, text: &str) -> Result<String, NameError> {
     Ok(text.to_owned())
 }
 
+/// Checks a label that is no keyword of the NIC parameter `security_groups`.
+fn security_group_name(what: &'static str, text: &str) -> Result<String, NameError> {
+    if is_none(text) || text.eq_ignore_ascii_case("default") {
+        return Err(NameError { what, text: text.to_owned(), why: "it is a reserved word" });
+    }
+    label(what, text)
+}
+
 /// Checks `NAME` or `NAME+VARIANT`.
 fn os_name(what: &'static str, text: &str) -> Result<String, NameError> {
     text.splitn(2, '+').try_for_each(|part| check(what, text, part))?;
@@ -168,6 +176,13 @@ name_type!(
     NetworkName,
     "network name",
     label
+);
+
+name_type!(
+    /// The name of a security group: `NAME` for one of the cluster, and `PROJECT.NAME` for one of a project.
+    SecurityGroupName,
+    "security group name",
+    security_group_name
 );
 
 name_type!(SnapshotName, "snapshot name", label);

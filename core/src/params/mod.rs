@@ -43,7 +43,7 @@ pub use hv_values::{
     VncBind,
 };
 pub use layers::{Layer, Setting, resolve, settings};
-pub use nic::{AllowedAddresses, IpPrefix, Link, NicMode, NicParams, Vlan};
+pub use nic::{AllowedAddresses, GroupNames, IpPrefix, Link, NicMode, NicParams, Vlan};
 pub use node_filter::{NodeFields, NodeFilter};
 pub use os::{OsParams, PrivateOsParams, REDACTED, SecretOsParams};
 pub use overrides::{Overrides, ParamChange, RESET};

@@ -2,10 +2,14 @@
 //! [`crate::devices::NicSettings`].
 
 mod addresses;
+mod group_names;
 
 use std::collections::BTreeSet;
 
-pub use self::addresses::{AllowedAddresses, IpPrefix};
+pub use self::{
+    addresses::{AllowedAddresses, IpPrefix},
+    group_names::GroupNames,
+};
 use super::{
     Count, Overrides, ParamChange, ParamError, ParamValue, Params, ValueKind, resolve, table::params,
     value::choice,
