@@ -96,6 +96,13 @@ fn fields_of_0_4_0(request: &SubmitRequest) -> Vec<&'static str> {
         Some(Operation::InstanceWhileStopped(_)) => vec!["temporary shutdowns"],
         Some(Operation::InstanceTrim(_) | Operation::InstanceFstrim(_)) => vec!["trims"],
         Some(Operation::ClusterBurnin(_) | Operation::BurninCheck(_)) => vec!["burn-ins"],
+        Some(
+            Operation::SecurityGroupAdd(_)
+            | Operation::SecurityGroupModify(_)
+            | Operation::SecurityGroupRemove(_),
+        ) => vec!["security groups"],
+        Some(Operation::NetworkAdd(op)) if !op.security_groups.is_empty() => vec!["security groups"],
+        Some(Operation::NetworkModify(op)) if op.security_groups.is_some() => vec!["security groups"],
         Some(Operation::MirrorsSettle(op)) if op.wait => vec!["wait"],
         Some(Operation::RemoteCheck(op)) if op.accept_loss => vec!["accept_loss"],
         Some(

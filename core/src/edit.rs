@@ -17,12 +17,13 @@ use crate::{
         NodeMode, Roll, Tracked, Transition, Unconfirmed,
         backup::{BackupSchedules, Deletion, ExportChange},
     },
-    names::{ClientName, ClusterName, InstanceName, NodeName, OsName, ScheduleName},
+    names::{ClientName, ClusterName, InstanceName, NodeName, OsName, ScheduleName, SecurityGroupName},
     networks::Network,
     node_access::NodeAccess,
     offsite::OffsiteChange,
     os_image::OsImage,
     recovery::GuardRecord,
+    security_groups::SecurityGroup,
     storage::Pools,
     tags::{Tagged, Tags},
 };
@@ -203,6 +204,12 @@ pub enum Edit {
     NetworkRemove {
         network: Uuid,
     },
+    SecurityGroupPut {
+        group: SecurityGroup,
+    },
+    SecurityGroupRemove {
+        group: SecurityGroupName,
+    },
     /// Something has other tags.
     TagsChange {
         object: Tagged,
@@ -243,6 +250,7 @@ pub enum ConfigPart {
     Cleanup(CleanupId),
     Group(Uuid),
     Network(Uuid),
+    SecurityGroup(SecurityGroupName),
     /// The record of the cluster's tags.
     ClusterTags,
     Roll,
@@ -271,6 +279,7 @@ impl ConfigPart {
             | ConfigPart::Cleanup(_)
             | ConfigPart::Group(_)
             | ConfigPart::Network(_)
+            | ConfigPart::SecurityGroup(_)
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
             | ConfigPart::Pools
@@ -347,6 +356,8 @@ impl Edit {
             | Edit::NodeGroupSet { .. }
             | Edit::NetworkPut { .. }
             | Edit::NetworkRemove { .. }
+            | Edit::SecurityGroupPut { .. }
+            | Edit::SecurityGroupRemove { .. }
             | Edit::TagsChange { .. }
             | Edit::CleanupPut { .. }
             | Edit::CleanupRemove { .. } => {}
@@ -398,6 +409,8 @@ impl Edit {
             Edit::NodeGroupSet { node, .. } => ConfigPart::Node(node.clone()),
             Edit::NetworkPut { network } => ConfigPart::Network(network.uuid),
             Edit::NetworkRemove { network } => ConfigPart::Network(*network),
+            Edit::SecurityGroupPut { group } => ConfigPart::SecurityGroup(group.name.clone()),
+            Edit::SecurityGroupRemove { group } => ConfigPart::SecurityGroup(group.clone()),
             Edit::TagsChange { object, .. } => match object {
                 Tagged::Cluster => ConfigPart::ClusterTags,
                 Tagged::Node(node) => ConfigPart::Node(node.clone()),
@@ -476,6 +489,8 @@ impl Edit {
             }
             Edit::NetworkPut { network } => drop(cluster.networks.insert(network.uuid, *network)),
             Edit::NetworkRemove { network } => drop(cluster.networks.remove(&network)),
+            Edit::SecurityGroupPut { group } => cluster.security_groups.insert(group.name.clone(), group),
+            Edit::SecurityGroupRemove { group } => drop(cluster.security_groups.remove(&group)),
             Edit::TagsChange { object, add, remove } => {
                 if let Some(tags) = cluster.tags_mut(&object) {
                     tags.change(&add, &remove);

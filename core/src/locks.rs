@@ -22,7 +22,10 @@ use uuid::Uuid;
 
 use crate::{
     devices::Mac,
-    names::{ClientName, GroupName, InstanceName, NetworkName, NodeName, OsName, ProjectName, RemoteName},
+    names::{
+        ClientName, GroupName, InstanceName, NetworkName, NodeName, OsName, ProjectName, RemoteName,
+        SecurityGroupName,
+    },
 };
 
 /// The mode in which a lock is held.
@@ -46,6 +49,8 @@ pub enum LockName<'a> {
     Group(&'a GroupName),
     /// A network's record. Shared by jobs that assign its addresses.
     Network(&'a NetworkName),
+    /// A security group's record.
+    SecurityGroup(&'a SecurityGroupName),
     /// A client's certificate.
     Client(&'a ClientName),
     /// What a node has exported of an instance.
@@ -100,6 +105,7 @@ impl fmt::Display for LockName<'_> {
             LockName::Node(name) => write!(f, "node:{name}"),
             LockName::Group(name) => write!(f, "group:{name}"),
             LockName::Network(name) => write!(f, "network:{name}"),
+            LockName::SecurityGroup(name) => write!(f, "security-group:{name}"),
             LockName::Client(name) => write!(f, "client:{name}"),
             LockName::Export(export, node) => write!(f, "export:{export}@{node}"),
             LockName::Exports(node) => write!(f, "exports:{node}"),

@@ -34,11 +34,12 @@ use crate::{
     hypervisor::HypervisorKind,
     master_address::MasterAddress,
     model::backup::BackupSchedules,
-    names::{ClientName, ClusterName, NodeName, OsName},
+    names::{ClientName, ClusterName, NodeName, OsName, SecurityGroupName},
     networks::Network,
     node_access::NodeAccess,
     offsite::Offsite,
     os_image::OsImage,
+    security_groups::SecurityGroup,
     shared_map::SharedMap,
     storage::Pools,
     tags::Tags,
@@ -89,6 +90,8 @@ pub struct Cluster {
     /// The groups of nodes, by uuid; at least one.
     pub groups: BTreeMap<Uuid, Group>,
     pub networks: BTreeMap<Uuid, Network>,
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    pub security_groups: SharedMap<SecurityGroupName, SecurityGroup>,
     pub nodes: SharedMap<NodeName, Node>,
     pub instances: Instances,
     pub exports: SharedMap<Uuid, Export>,

@@ -11,7 +11,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::{devices::Mac, names::NetworkName, tags::Tags};
+use crate::{devices::Mac, names::NetworkName, params::GroupNames, tags::Tags};
 
 /// The longest and the shortest prefix of a network's IPv4 addresses: from 2 to 65534 hosts.
 const PREFIX4: std::ops::RangeInclusive<u8> = 16..=30;
@@ -279,6 +279,8 @@ pub struct Network {
     /// Turns on the NIC parameter `spoof_filter` for its NICs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub spoof_filter: bool,
+    #[serde(default, skip_serializing_if = "GroupNames::is_empty")]
+    pub security_groups: GroupNames,
     pub tags: Tags,
     /// Unset until the first change: see [`Network::serial`].
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -164,7 +164,7 @@ const COMMON: [(&str, Presence, &str); 30] = [
         "who submitted the job, for display; decide by CALLER_KIND and CALLER_NAME",
     ),
     ("MASTER", Presence::Always, "the master node's name"),
-    ("OBJECT_TYPE", Presence::Always, "INSTANCE, NODE, CLUSTER, GROUP or NETWORK"),
+    ("OBJECT_TYPE", Presence::Always, "INSTANCE, NODE, CLUSTER, GROUP, NETWORK or SECURITY_GROUP"),
     (
         "OPERATION_PATH",
         Presence::Always,

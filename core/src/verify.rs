@@ -83,6 +83,8 @@ codes! {
         "Remove the cause; the master retries. The local backups are unaffected.";
     InstanceVerify = "EINSTANCEVERIFY", "Backups not checked",
         "Remove the cause, then run gnt-backup verify.";
+    InstanceFirewall = "EINSTANCEFIREWALL", "Unknown security group",
+        "Add the group with gnt-firewall add, or change the NIC's security_groups.";
     InstanceMirror = "EINSTANCEMIRROR", "Replica out of sync",
         "A failover would lose writes. Once the secondary node is up, resync.";
     InstancePlacement = "EINSTANCEPLACEMENT", "Broken placement rule",
@@ -113,6 +115,8 @@ codes! {
         "Check that the node's export directory is mounted, then run gnt-cluster reconcile.";
     NodeFilter = "ENODEFILTER", "Spoof filter not restored",
         "Install or repair nftables on the node, or migrate its instances away.";
+    NodeFirewall = "ENODEFIREWALL", "Firewall not up to date",
+        "Remove the cause in the message; the master retries. Or migrate the node's instances away.";
     NodeHookBacklog = "ENODEHOOKBACKLOG", "Missed post hooks",
         "Bring the node back; runs that still wait are then delivered.";
     NodeHooks = "ENODEHOOKS", "Hook scripts",

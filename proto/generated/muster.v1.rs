@@ -5188,6 +5188,26 @@ pub struct NodeState {
     /// The size of the store of the master daemon on this host; 0 if there is none.
     #[prost(uint64, tag = "44")]
     pub store_bytes: u64,
+    /// Unset on a node that only runs hooks, and before release 0.4.0.
+    #[prost(message, optional, tag = "45")]
+    pub firewall: ::core::option::Option<FirewallState>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FirewallState {
+    /// The digest of the policy that it has taken; unset if it has lost its policy.
+    #[prost(string, optional, tag = "1")]
+    pub digest: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether a running guest has a NIC with security groups.
+    #[prost(bool, tag = "2")]
+    pub filters: bool,
+    /// Why the rules of that policy are not all in force.
+    #[prost(string, optional, tag = "3")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Why it cannot filter bridged NICs, or routed ones. It checks only once the cluster has a security group.
+    #[prost(string, optional, tag = "4")]
+    pub lacks_bridged: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub lacks_routed: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The validity period of a certificate, in milliseconds since 1970.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9376,6 +9396,501 @@ pub mod node_command_service_server {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSecurityGroupsRequest {
+    /// Empty for all.
+    #[prost(string, repeated, tag = "1")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Asks the nodes for the counters of the rules. A confined caller gets none for the cluster's groups.
+    #[prost(bool, tag = "2")]
+    pub counters: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSecurityGroupsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub groups: ::prost::alloc::vec::Vec<SecurityGroupInfo>,
+    /// The nodes whose counts are missing, with the reasons.
+    #[prost(string, repeated, tag = "2")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SecurityGroupInfo {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub uuid: ::prost::alloc::string::String,
+    /// Starts at 1, and grows with each job that changes it.
+    #[prost(uint32, tag = "3")]
+    pub serial: u32,
+    /// Unset for a group of the cluster.
+    #[prost(string, optional, tag = "4")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "5")]
+    pub rules: ::prost::alloc::vec::Vec<SecurityRule>,
+    #[prost(string, repeated, tag = "6")]
+    pub networks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "7")]
+    pub members: ::prost::alloc::vec::Vec<SecurityGroupMember>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SecurityRule {
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+    /// Of the connections that it allows, in both directions, summed over the nodes.
+    #[prost(uint64, optional, tag = "2")]
+    pub packets: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "3")]
+    pub bytes: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SecurityGroupMember {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The index of the NIC.
+    #[prost(uint32, tag = "2")]
+    pub nic: u32,
+    /// The addresses that group:NAME matches.
+    #[prost(string, repeated, tag = "3")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExplainConnectionRequest {
+    /// Each is an instance or an IP address.
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub destination: ::prost::alloc::string::String,
+    /// For example tcp/5432, udp/53 or icmp.
+    #[prost(string, tag = "3")]
+    pub service: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ConnectionVerdict {
+    #[prost(bool, tag = "1")]
+    pub passes: bool,
+    #[prost(message, optional, tag = "2")]
+    pub source: ::core::option::Option<ConnectionEnd>,
+    #[prost(message, optional, tag = "3")]
+    pub destination: ::core::option::Option<ConnectionEnd>,
+    #[prost(string, tag = "4")]
+    pub service: ::prost::alloc::string::String,
+    /// The reasons why real packets may fare otherwise, such as a node that has missed an update.
+    #[prost(string, repeated, tag = "5")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ConnectionEnd {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    /// Unset for a host that the caller does not see as an instance.
+    #[prost(string, optional, tag = "2")]
+    pub instance: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, tag = "3")]
+    pub nic: u32,
+    /// One for the cluster's groups and one for the project's, if the NIC has such groups.
+    #[prost(message, repeated, tag = "4")]
+    pub verdicts: ::prost::alloc::vec::Vec<TierVerdict>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TierVerdict {
+    /// "cluster" or "project".
+    #[prost(string, tag = "1")]
+    pub tier: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The first rule that allows the connection, and its group; unset if the connection is dropped.
+    #[prost(string, optional, tag = "3")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub rule: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Generated client implementations.
+pub mod firewall_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct FirewallServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl FirewallServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> FirewallServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> FirewallServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            FirewallServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// A confined caller gets the groups of the cluster and of its own projects, with its own instances as members.
+        pub async fn list_security_groups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSecurityGroupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSecurityGroupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.FirewallService/ListSecurityGroups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.FirewallService", "ListSecurityGroups"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Decides from the configuration whether a connection passes. It checks only the instances that the caller sees.
+        pub async fn explain_connection(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExplainConnectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ConnectionVerdict>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.FirewallService/ExplainConnection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.FirewallService", "ExplainConnection"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod firewall_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with FirewallServiceServer.
+    pub trait FirewallService: std::marker::Send + std::marker::Sync + 'static {
+        /// A confined caller gets the groups of the cluster and of its own projects, with its own instances as members.
+        fn list_security_groups(
+            &self,
+            request: tonic::Request<super::ListSecurityGroupsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListSecurityGroupsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Decides from the configuration whether a connection passes. It checks only the instances that the caller sees.
+        fn explain_connection(
+            &self,
+            request: tonic::Request<super::ExplainConnectionRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ConnectionVerdict>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    #[derive(Debug)]
+    pub struct FirewallServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> FirewallServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for FirewallServiceServer<T>
+    where
+        T: FirewallService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.FirewallService/ListSecurityGroups" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSecurityGroupsSvc<T: FirewallService>(pub Arc<T>);
+                    impl<
+                        T: FirewallService,
+                    > tonic::server::UnaryService<super::ListSecurityGroupsRequest>
+                    for ListSecurityGroupsSvc<T> {
+                        type Response = super::ListSecurityGroupsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSecurityGroupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as FirewallService>::list_security_groups(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSecurityGroupsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.FirewallService/ExplainConnection" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExplainConnectionSvc<T: FirewallService>(pub Arc<T>);
+                    impl<
+                        T: FirewallService,
+                    > tonic::server::UnaryService<super::ExplainConnectionRequest>
+                    for ExplainConnectionSvc<T> {
+                        type Response = super::ConnectionVerdict;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExplainConnectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as FirewallService>::explain_connection(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExplainConnectionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for FirewallServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.FirewallService";
+    impl<T> tonic::server::NamedService for FirewallServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListGroupsRequest {
     /// Names wanted; empty for all. An unknown one is NOT_FOUND, with the nearest known one.
     #[prost(string, repeated, tag = "1")]
@@ -9483,6 +9998,8 @@ pub struct NetworkInfo {
     /// Whether the NIC parameter spoof_filter is turned on for its NICs.
     #[prost(bool, tag = "16")]
     pub spoof_filter: bool,
+    #[prost(string, repeated, tag = "17")]
+    pub security_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NetworkInstance {
@@ -11383,7 +11900,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125, 126, 127, 128, 129"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125, 126, 127, 128, 129, 130, 131, 132, 133"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -11607,6 +12124,14 @@ pub mod operation {
         ClusterBurnin(super::ClusterBurnin),
         #[prost(message, tag = "129")]
         BurninCheck(super::BurninCheck),
+        #[prost(message, tag = "130")]
+        SecurityGroupAdd(super::SecurityGroupAdd),
+        #[prost(message, tag = "131")]
+        SecurityGroupModify(super::SecurityGroupModify),
+        #[prost(message, tag = "132")]
+        SecurityGroupRemove(super::SecurityGroupRemove),
+        #[prost(message, tag = "133")]
+        SecurityGroupApply(super::SecurityGroupApply),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -12477,6 +13002,8 @@ pub struct NetworkAdd {
     /// Whether the NIC parameter spoof_filter is turned on for its NICs.
     #[prost(bool, tag = "10")]
     pub spoof_filter: bool,
+    #[prost(string, repeated, tag = "11")]
+    pub security_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// OP_NETWORK_REMOVE. Nothing uses it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12514,6 +13041,9 @@ pub struct NetworkModify {
     pub dns: ::core::option::Option<TextList>,
     #[prost(bool, optional, tag = "9")]
     pub spoof_filter: ::core::option::Option<bool>,
+    /// Replaces its security groups.
+    #[prost(message, optional, tag = "10")]
+    pub security_groups: ::core::option::Option<TextList>,
 }
 /// OP_NETWORK_CONNECT: instances on the group's nodes can be in the network.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13123,6 +13653,8 @@ pub struct NetworkDescription {
     pub connections: ::core::option::Option<DeviceList>,
     #[prost(bool, optional, tag = "11")]
     pub spoof_filter: ::core::option::Option<bool>,
+    #[prost(message, optional, tag = "12")]
+    pub security_groups: ::core::option::Option<TextList>,
 }
 /// OP_BACKUP_DRILL
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13210,6 +13742,51 @@ pub struct BurninCheck {
     /// The size that the disk had in each earlier round of writes.
     #[prost(uint64, repeated, tag = "2")]
     pub rounds_mib: ::prost::alloc::vec::Vec<u64>,
+}
+/// OP_SECURITY_GROUP_ADD
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SecurityGroupAdd {
+    /// PROJECT.NAME for a group of a project, and a name without a dot for one of the cluster.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// For example "in tcp/80,443 from any" or "out any to group:db".
+    #[prost(string, repeated, tag = "2")]
+    pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_SECURITY_GROUP_MODIFY
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SecurityGroupModify {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub add_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    pub remove_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// OP_SECURITY_GROUP_REMOVE: no NIC, network or rule of another group may use it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SecurityGroupRemove {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// OP_SECURITY_GROUP_APPLY: makes a security group match a description.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SecurityGroupApply {
+    #[prost(message, optional, tag = "1")]
+    pub description: ::core::option::Option<SecurityGroupDescription>,
+    /// Removes the group, if it exists.
+    #[prost(bool, tag = "2")]
+    pub absent: bool,
+    #[prost(message, optional, tag = "3")]
+    pub expected_changes: ::core::option::Option<ExpectedChanges>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SecurityGroupDescription {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// All its rules, in any order. If unset, they are neither compared nor changed.
+    #[prost(message, optional, tag = "2")]
+    pub rules: ::core::option::Option<TextList>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -20057,7 +20634,7 @@ pub struct PlanChangeRequest {
     /// Finds the object by its UUID, so that another name is a difference. If none has it, the call fails with NOT_FOUND.
     #[prost(string, optional, tag = "3")]
     pub uuid: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(oneof = "plan_change_request::Change", tags = "1, 2")]
+    #[prost(oneof = "plan_change_request::Change", tags = "1, 2, 4")]
     pub change: ::core::option::Option<plan_change_request::Change>,
 }
 /// Nested message and enum types in `PlanChangeRequest`.
@@ -20068,6 +20645,8 @@ pub mod plan_change_request {
         Instance(super::InstanceApply),
         #[prost(message, tag = "2")]
         Network(super::NetworkApply),
+        #[prost(message, tag = "4")]
+        SecurityGroup(super::SecurityGroupApply),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -20105,6 +20684,11 @@ pub struct ChangePlan {
     pub instance: ::core::option::Option<InstanceInfo>,
     #[prost(message, optional, tag = "12")]
     pub network: ::core::option::Option<NetworkInfo>,
+    #[prost(message, optional, tag = "13")]
+    pub current_security_group: ::core::option::Option<SecurityGroupDescription>,
+    /// Without its members and counters.
+    #[prost(message, optional, tag = "14")]
+    pub security_group: ::core::option::Option<SecurityGroupInfo>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FieldDifference {
@@ -21403,6 +21987,673 @@ pub mod token_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "muster.v1.TokenService";
     impl<T> tonic::server::NamedService for TokenServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetPolicyRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(message, optional, tag = "2")]
+    pub policy: ::core::option::Option<FirewallPolicy>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FirewallPolicy {
+    /// Identifies the content. It is empty in the policy of a cluster that uses no security groups.
+    #[prost(string, tag = "1")]
+    pub digest: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub nics: ::prost::alloc::vec::Vec<firewall_policy::Nic>,
+    #[prost(message, repeated, tag = "3")]
+    pub groups: ::prost::alloc::vec::Vec<firewall_policy::Group>,
+    #[prost(message, repeated, tag = "4")]
+    pub members: ::prost::alloc::vec::Vec<firewall_policy::Members>,
+}
+/// Nested message and enum types in `FirewallPolicy`.
+pub mod firewall_policy {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Nic {
+        #[prost(string, tag = "1")]
+        pub uuid: ::prost::alloc::string::String,
+        #[prost(string, optional, tag = "2")]
+        pub network_uuid: ::core::option::Option<::prost::alloc::string::String>,
+        #[prost(string, repeated, tag = "3")]
+        pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Group {
+        #[prost(string, tag = "1")]
+        pub name: ::prost::alloc::string::String,
+        #[prost(string, repeated, tag = "2")]
+        pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Members {
+        #[prost(string, tag = "1")]
+        pub group: ::prost::alloc::string::String,
+        /// Each has 4 or 16 bytes.
+        #[prost(bytes = "vec", repeated, tag = "2")]
+        pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    }
+}
+/// The file in which a node keeps its policy.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredFirewallPolicy {
+    #[prost(message, optional, tag = "1")]
+    pub policy: ::core::option::Option<FirewallPolicy>,
+    /// It has only NICs: those that pass no traffic, because they had groups and the policy no longer lists them.
+    #[prost(message, optional, tag = "2")]
+    pub closed: ::core::option::Option<FirewallPolicy>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadCountersRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadCountersResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub counters: ::prost::alloc::vec::Vec<read_counters_response::Counter>,
+}
+/// Nested message and enum types in `ReadCountersResponse`.
+pub mod read_counters_response {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Counter {
+        #[prost(string, tag = "1")]
+        pub group: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub rule: ::prost::alloc::string::String,
+        #[prost(uint64, tag = "3")]
+        pub packets: u64,
+        #[prost(uint64, tag = "4")]
+        pub bytes: u64,
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListConnectionsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(string, repeated, tag = "2")]
+    pub nic_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TrackedConnections {
+    #[prost(message, repeated, tag = "1")]
+    pub connections: ::prost::alloc::vec::Vec<TrackedConnection>,
+}
+/// An entry of the kernel's connection table, without address translation.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrackedConnection {
+    /// The addresses of the end that opened it, and of the other end. Each has 4 or 16 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub source: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub destination: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint32, tag = "3")]
+    pub protocol: u32,
+    /// 0 for a protocol without ports.
+    #[prost(uint32, tag = "4")]
+    pub source_port: u32,
+    #[prost(uint32, tag = "5")]
+    pub destination_port: u32,
+    #[prost(uint32, tag = "6")]
+    pub timeout_s: u32,
+    /// As the kernel numbers them.
+    #[prost(uint32, tag = "7")]
+    pub status: u32,
+    #[prost(uint32, optional, tag = "8")]
+    pub tcp_state: ::core::option::Option<u32>,
+    /// Whether a NIC with security groups has opened it, and whether one has accepted it.
+    #[prost(bool, tag = "9")]
+    pub is_opened: bool,
+    #[prost(bool, tag = "10")]
+    pub is_accepted: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AddConnectionsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(message, repeated, tag = "2")]
+    pub connections: ::prost::alloc::vec::Vec<TrackedConnection>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddConnectionsResponse {}
+/// Generated client implementations.
+pub mod node_firewall_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct NodeFirewallServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl NodeFirewallServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> NodeFirewallServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> NodeFirewallServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            NodeFirewallServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Enforces a policy in one transaction, and stores it. After a failure the previous one applies.
+        pub async fn set_policy(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetPolicyRequest>,
+        ) -> std::result::Result<tonic::Response<super::FirewallState>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeFirewallService/SetPolicy",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeFirewallService", "SetPolicy"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn read_counters(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadCountersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadCountersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeFirewallService/ReadCounters",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.NodeFirewallService", "ReadCounters"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the tracked connections of some NICs.
+        pub async fn list_connections(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListConnectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TrackedConnections>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeFirewallService/ListConnections",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.NodeFirewallService", "ListConnections"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Tracks connections that another node has listed.
+        pub async fn add_connections(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AddConnectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AddConnectionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeFirewallService/AddConnections",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.NodeFirewallService", "AddConnections"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod node_firewall_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with NodeFirewallServiceServer.
+    pub trait NodeFirewallService: std::marker::Send + std::marker::Sync + 'static {
+        /// Enforces a policy in one transaction, and stores it. After a failure the previous one applies.
+        fn set_policy(
+            &self,
+            request: tonic::Request<super::SetPolicyRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::FirewallState>, tonic::Status>> + std::marker::Send;
+        fn read_counters(
+            &self,
+            request: tonic::Request<super::ReadCountersRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ReadCountersResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Lists the tracked connections of some NICs.
+        fn list_connections(
+            &self,
+            request: tonic::Request<super::ListConnectionsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::TrackedConnections>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Tracks connections that another node has listed.
+        fn add_connections(
+            &self,
+            request: tonic::Request<super::AddConnectionsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::AddConnectionsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    #[derive(Debug)]
+    pub struct NodeFirewallServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> NodeFirewallServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for NodeFirewallServiceServer<T>
+    where
+        T: NodeFirewallService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.NodeFirewallService/SetPolicy" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetPolicySvc<T: NodeFirewallService>(pub Arc<T>);
+                    impl<
+                        T: NodeFirewallService,
+                    > tonic::server::UnaryService<super::SetPolicyRequest>
+                    for SetPolicySvc<T> {
+                        type Response = super::FirewallState;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetPolicyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeFirewallService>::set_policy(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetPolicySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeFirewallService/ReadCounters" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadCountersSvc<T: NodeFirewallService>(pub Arc<T>);
+                    impl<
+                        T: NodeFirewallService,
+                    > tonic::server::UnaryService<super::ReadCountersRequest>
+                    for ReadCountersSvc<T> {
+                        type Response = super::ReadCountersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadCountersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeFirewallService>::read_counters(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadCountersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeFirewallService/ListConnections" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListConnectionsSvc<T: NodeFirewallService>(pub Arc<T>);
+                    impl<
+                        T: NodeFirewallService,
+                    > tonic::server::UnaryService<super::ListConnectionsRequest>
+                    for ListConnectionsSvc<T> {
+                        type Response = super::TrackedConnections;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListConnectionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeFirewallService>::list_connections(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListConnectionsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeFirewallService/AddConnections" => {
+                    #[allow(non_camel_case_types)]
+                    struct AddConnectionsSvc<T: NodeFirewallService>(pub Arc<T>);
+                    impl<
+                        T: NodeFirewallService,
+                    > tonic::server::UnaryService<super::AddConnectionsRequest>
+                    for AddConnectionsSvc<T> {
+                        type Response = super::AddConnectionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AddConnectionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeFirewallService>::add_connections(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AddConnectionsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for NodeFirewallServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.NodeFirewallService";
+    impl<T> tonic::server::NamedService for NodeFirewallServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

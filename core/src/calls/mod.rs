@@ -33,6 +33,7 @@ use crate::{
 mod adjustment;
 mod backup;
 mod description;
+mod firewall;
 mod ganeti;
 mod host;
 mod hotplug;
@@ -46,6 +47,7 @@ mod volume;
 pub use adjustment::Adjustment;
 pub use backup::{BackupCall, BackupImage, GenerationRef, VolumeCopy};
 pub use description::{Description, Feature, GuestEffect};
+pub use firewall::FirewallCall;
 pub use ganeti::{GanetiCall, GanetiRecord, GanetiVolume};
 pub use host::HostCall;
 pub use hotplug::HotplugChange;
@@ -215,6 +217,7 @@ pub enum MasterCall {
     /// Observes or services a host.
     Host(HostCall),
     Offsite(OffsiteCall),
+    Firewall(FirewallCall),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -443,6 +446,7 @@ impl Call {
                 MasterCall::Offsite(call) => Some(call.node()),
                 // The node is off, or will be: nothing is asked of it.
                 MasterCall::Fence { .. }
+                | MasterCall::Firewall(_)
                 | MasterCall::Host(_)
                 | MasterCall::CandidateRemove { .. }
                 | MasterCall::ImageDelete { .. }
@@ -491,6 +495,7 @@ impl MasterCall {
             MasterCall::CertificateRenew { node } => format!("renew certificate of {node}"),
             MasterCall::Host(call) => call.text(),
             MasterCall::Offsite(call) => call.text(),
+            MasterCall::Firewall(call) => call.text(),
             MasterCall::Fence { node, .. } => format!("fence {node}"),
             MasterCall::ClientSign { .. } => "sign client certificate".to_owned(),
             MasterCall::TakeAddress { address: Some(address) } => {

@@ -2,7 +2,7 @@
 
 use super::{CallId, CallStep, Effect, Engine, Level, LogEntry, Now, Stage};
 use crate::{
-    calls::{self, CallAnswer, Cleanup, MasterCall, MirrorCall, NodeCall},
+    calls::{self, CallAnswer, Cleanup, FirewallCall, MasterCall, MirrorCall, NodeCall},
     edit::Edit,
     hooks::HookPhase,
     model::CleanupId,
@@ -64,13 +64,15 @@ impl Engine {
         let left = format!("could not {what}: {}", with_names(why, None, cluster));
         let job = self.job_mut(id.job);
         let (level, next) = match call {
-            calls::Call::Node(_, NodeCall::Mirror(MirrorCall::Start { .. })) => {
+            calls::Call::Node(_, NodeCall::Mirror(MirrorCall::Start { .. }))
+            | calls::Call::Master(MasterCall::Firewall(FirewallCall::Update { is_required: true })) => {
                 return job.left_out.push(format!("{left}; the master will retry"));
             }
             calls::Call::Master(MasterCall::NodeLeave { .. }) => {
                 let advice = "run `muster-noded leave` on that host before it joins a cluster again";
                 (Level::Warning, advice)
             }
+            calls::Call::Master(MasterCall::Firewall(_)) => (Level::Warning, "the master will retry"),
             // Serving copies, which is all that is left of this kind.
             calls::Call::Node(..) | calls::Call::Master(_) if *once => {
                 (Level::Debug, "it will be stopped when the replicas are next used")

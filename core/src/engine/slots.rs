@@ -99,12 +99,20 @@ impl Engine {
             ObjectKind::Instance if job.op.batch().is_some() => Slot::Free,
             ObjectKind::Instance if job.is_short_repair() => Slot::Repair,
             ObjectKind::Instance => self.node_of(locks).map_or(Slot::Any, Slot::Node),
-            ObjectKind::Node | ObjectKind::Cluster | ObjectKind::Group | ObjectKind::Network
+            ObjectKind::Node
+            | ObjectKind::Cluster
+            | ObjectKind::Group
+            | ObjectKind::Network
+            | ObjectKind::SecurityGroup
                 if is_bounded =>
             {
                 Slot::Free
             }
-            ObjectKind::Node | ObjectKind::Cluster | ObjectKind::Group | ObjectKind::Network => Slot::Any,
+            ObjectKind::Node
+            | ObjectKind::Cluster
+            | ObjectKind::Group
+            | ObjectKind::Network
+            | ObjectKind::SecurityGroup => Slot::Any,
         }
     }
 

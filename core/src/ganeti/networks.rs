@@ -67,6 +67,7 @@ impl GanetiConfig {
             groups: BTreeMap::new(),
             dns: Vec::new(),
             spoof_filter: false,
+            security_groups: Default::default(),
             tags: notes.tags(&source.tags),
         };
         let without_ipv6 = Network { gateway6: None, ..network.clone() };

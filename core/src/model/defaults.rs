@@ -132,15 +132,19 @@ impl Cluster {
     /// Returns the layer above the cluster's for a NIC: its network's connection on the primary node, or its own.
     pub fn nic_layer(&self, instance: &Instance, nic: &Nic) -> (Layer, Overrides<NicParams>) {
         match self.connection_of(&instance.primary, nic) {
-            Some(connection) => (Layer::Network, connection.params().under(&self.filter_layer(nic))),
+            Some(connection) => {
+                (Layer::Network, connection.params().under(&self.filter_layer(instance, nic)))
+            }
             None => (Layer::Instance, nic.params.clone()),
         }
     }
 
-    /// Returns the parameters of the spoof filter that a NIC or its network sets.
-    pub(super) fn filter_layer(&self, nic: &Nic) -> Overrides<NicParams> {
+    /// Returns the parameters of the spoof filter and the firewall that a NIC or its network sets.
+    pub(super) fn filter_layer(&self, instance: &Instance, nic: &Nic) -> Overrides<NicParams> {
         let is_on = self.network_of(nic).is_some_and(|network| network.spoof_filter);
-        Overrides::filter_if(is_on).under(&nic.params.filter_only())
+        Overrides::filter_if(is_on)
+            .under(&nic.params.spoof_filter_only())
+            .with_groups(&self.groups_of(instance, nic))
     }
 
     /// Returns a NIC's effective parameters.

@@ -11,6 +11,7 @@ use crate::{
     devices::{DeviceName, Mac, Slot},
     model::backup::Generation,
     names::{InstanceName, NetworkName, NodeName, OsName},
+    params::GroupNames,
     params::{DiskParams, NicParams, Overrides},
     tags::Tags,
 };
@@ -111,4 +112,7 @@ pub struct ExportedNic {
     pub network: Option<(Uuid, NetworkName)>,
     #[serde(default, skip_serializing_if = "Overrides::is_empty")]
     pub params: Overrides<NicParams>,
+    /// The security groups that it had from its network. A copy that does not get them is warned.
+    #[serde(default, skip_serializing_if = "GroupNames::is_empty")]
+    pub inherited_groups: GroupNames,
 }

@@ -45,7 +45,12 @@ impl Cluster {
         }
         // Otherwise a network would be a team's way to an unrestricted NIC in user mode.
         let restrict = (instance.project != crate::access::DEFAULT_PROJECT).then_some(("restrict", "true"));
-        (layer, Overrides::from_pairs(restrict).expect("it is a valid value").under(&self.filter_layer(nic)))
+        (
+            layer,
+            Overrides::from_pairs(restrict)
+                .expect("it is a valid value")
+                .under(&self.filter_layer(instance, nic)),
+        )
     }
 }
 

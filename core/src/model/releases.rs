@@ -24,7 +24,10 @@ impl ParamRelease {
     };
     pub const ALL: [Self; 2] = [
         Self::V0_3_0,
-        ParamRelease { version: "0.4.0", added: "cdrom_drive disk_iothreads secure_boot_2023 tag_scope" },
+        ParamRelease {
+            version: "0.4.0",
+            added: "cdrom_drive disk_iothreads secure_boot_2023 security_groups tag_scope",
+        },
     ];
 }
 

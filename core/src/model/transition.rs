@@ -89,6 +89,8 @@ impl Tracked {
             || nics().filter_map(|nic| nic.ip.as_ref()).ne(&self.ips)
         {
             Err("its NICs or their addresses were changed".to_owned())
+        } else if nics().any(|nic| !nic.own_groups().is_empty()) {
+            Err("it has security groups, which Ganeti would not enforce: detach them first".to_owned())
         } else if !instance.snapshots.is_empty() {
             Err("it has snapshots, which must be removed first".to_owned())
         } else {

@@ -9,7 +9,8 @@ use uuid::Uuid;
 use super::{Cluster, Export, Instance, Instances};
 use crate::{
     access::{Access, Project, Record, Rights},
-    names::ProjectName,
+    names::{ProjectName, SecurityGroupName},
+    networks::Network,
     offsite::Offsite,
     refusal::Refusal,
     shared_map::SharedMap,
@@ -48,7 +49,18 @@ impl Cluster {
         let used =
             BTreeSet::from_iter(instances.values().flat_map(|it| &it.nics).filter_map(|nic| nic.network));
         let is_usable = |uuid| used.contains(uuid) || projects.iter().any(|it| it.networks.contains(uuid));
-        let networks = self.networks.iter().filter(|(uuid, _)| is_usable(uuid));
+        let is_visible =
+            |name: &SecurityGroupName| projects.iter().any(|it| name.is_usable_in(it.name.as_str()));
+        let networks = self.networks.values().filter(|it| is_usable(&it.uuid)).map(|network| Network {
+            security_groups: network
+                .security_groups
+                .iter()
+                .filter(|name| is_visible(name))
+                .cloned()
+                .collect(),
+            ..network.clone()
+        });
+        let security_groups = self.security_groups.values().filter(|it| is_visible(&it.name));
         let images =
             self.images.iter().filter(|(name, _)| projects.iter().any(|it| self.may_use_os(it, name)));
         let remotes = self
@@ -72,7 +84,8 @@ impl Cluster {
             resume_limit_ms: self.resume_limit_ms,
             tags: Default::default(),
             groups: self.groups.clone(),
-            networks: networks.map(|(uuid, network)| (*uuid, network.clone())).collect(),
+            networks: networks.map(|network| (network.uuid, network)).collect(),
+            security_groups: security_groups.map(|it| (it.name.clone(), it.clone())).collect(),
             nodes: self.nodes.clone(),
             instances,
             exports: Default::default(),

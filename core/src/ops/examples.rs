@@ -4,6 +4,7 @@
 mod backups;
 mod clones;
 mod creations;
+mod firewall;
 mod guest_setup;
 mod storage;
 mod teams;
@@ -11,6 +12,7 @@ mod teams;
 pub use self::backups::{remote_add, remote_name, schedule_name, with_backups, with_remote, with_snapshot};
 pub use self::clones::clones;
 pub use self::creations::creations;
+pub use self::firewall::with_firewall;
 pub use self::guest_setup::{SECRET, cloud_init, image, private_params, with_image};
 pub use self::storage::{ceph_on_offline_node, in_pool, pool, with_pools};
 pub use self::teams::{BLUE, label, with_team};
@@ -323,6 +325,7 @@ pub fn new_cluster() -> Cluster {
         images: Default::default(),
         pools: Default::default(),
         backup_schedules: Default::default(),
+        security_groups: Default::default(),
         offsite: Default::default(),
         transition: None,
         unconfirmed: Default::default(),
@@ -394,6 +397,7 @@ pub fn networked() -> Cluster {
         tags: Tags::default(),
         dns: Default::default(),
         spoof_filter: false,
+        security_groups: Default::default(),
     };
     let lab = Network {
         uuid: uuid(611),

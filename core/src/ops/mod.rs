@@ -50,6 +50,7 @@ pub(crate) mod common;
 pub mod desired;
 mod disk;
 pub mod examples;
+mod firewall;
 mod full_names;
 mod ganeti;
 mod group;
@@ -105,6 +106,7 @@ pub enum ObjectKind {
     Cluster,
     Group,
     Network,
+    SecurityGroup,
 }
 
 impl ObjectKind {
@@ -116,6 +118,7 @@ impl ObjectKind {
             ObjectKind::Cluster => "CLUSTER",
             ObjectKind::Group => "GROUP",
             ObjectKind::Network => "NETWORK",
+            ObjectKind::SecurityGroup => "SECURITY_GROUP",
         }
     }
 }
@@ -179,6 +182,7 @@ impl Row {
             ObjectKind::Cluster => ("cluster", "the cluster"),
             ObjectKind::Group => ("group", "a group"),
             ObjectKind::Network => ("network", "a network"),
+            ObjectKind::SecurityGroup => ("security group", "a security group"),
         };
         match (self.title.strip_suffix(noun), self.title.strip_suffix(" to")) {
             (Some(title), _) => format!("{title}{any}"),
@@ -521,6 +525,10 @@ operations! {
     disk::fstrim::InstanceFstrim,
     burnin::workflow::ClusterBurnin,
     burnin::check::BurninCheck,
+    firewall::add::SecurityGroupAdd,
+    firewall::modify::SecurityGroupModify,
+    firewall::remove::SecurityGroupRemove,
+    firewall::apply::SecurityGroupApply,
 }
 
 pub use access::{login_policy_set::FactorRule, project_settings::ProjectSettings};

@@ -43,6 +43,8 @@ params! {
     spoof_filter: bool = "False", AtStart;
     /// Source addresses that `spoof_filter` accepts besides the NIC's own.
     allowed_addresses: Option<AllowedAddresses> = "", AtStart;
+    /// Security groups of a bridged or routed NIC, besides those of its network. They turn the spoof filter on.
+    security_groups: GroupNames = "", Immediately, for_teams;
 }
 
 impl Overrides<NicParams> {
@@ -51,10 +53,23 @@ impl Overrides<NicParams> {
         Self::from_pairs(is_on.then_some(("spoof_filter", "true"))).expect("it is a valid value")
     }
 
-    /// Returns the parameters of the spoof filter.
+    /// Returns the parameters of the spoof filter and the firewall.
     #[must_use]
     pub fn filter_only(&self) -> Self {
         self.without(|name| !NicParams::is_of_filter(name))
+    }
+
+    #[must_use]
+    pub fn spoof_filter_only(&self) -> Self {
+        self.without(|name| !NicParams::is_of_spoof_filter(name))
+    }
+
+    /// Returns a copy with these security groups.
+    #[must_use]
+    pub(crate) fn with_groups(&self, groups: &GroupNames) -> Self {
+        let pair = (!groups.is_empty()).then(|| ("security_groups", groups.show()));
+        self.without(|name| name == "security_groups")
+            .under(&Self::from_pairs(pair).expect("the names are valid"))
     }
 }
 
@@ -69,14 +84,18 @@ impl NicMode {
 }
 
 impl NicParams {
-    /// Whether a parameter belongs to the spoof filter. A NIC in a network can set only those.
-    pub(crate) fn is_of_filter(name: &str) -> bool {
+    pub(crate) fn is_of_spoof_filter(name: &str) -> bool {
         ["spoof_filter", "allowed_addresses"].contains(&name)
     }
 
-    /// Whether the node filters the NIC's frames. In user mode they reach no link.
+    /// Whether a parameter belongs to the spoof filter or the firewall. A NIC in a network can set only those.
+    pub(crate) fn is_of_filter(name: &str) -> bool {
+        Self::is_of_spoof_filter(name) || name == "security_groups"
+    }
+
+    /// Whether the NIC has the spoof filter. In user mode its frames reach no link.
     pub fn is_filtered(&self) -> bool {
-        self.spoof_filter && self.mode.has_tap()
+        (self.spoof_filter || !self.security_groups.is_empty()) && self.mode.has_tap()
     }
 
     /// Returns the link, or an empty text.

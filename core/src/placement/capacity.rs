@@ -137,6 +137,7 @@ impl Size {
             replica_disk: replica,
             shares: self.pool.map(|pool| [(pool, Share { primary: disk, replica, adopted: 0 })].into()),
             needs_shared_storage: self.template.is_shared() && self.pool.is_none(),
+            needs_firewall: Default::default(),
             template: self.template.ganeti_name(),
             reach: self.template.reach(),
             power: Power::Up,

@@ -55,6 +55,7 @@ impl Violation {
         match self {
             Violation::Closed => "not available",
             Violation::NoSharedStorage => "no shared storage",
+            Violation::NoFirewall => "no firewall",
             Violation::PoolUnusable { .. } => "storage pool unusable",
             Violation::Unmeasured => "resources not reported",
             Violation::Filtered => "required_nodes",
@@ -87,6 +88,7 @@ impl Violation {
             | Violation::Cpu { .. } => 1.0,
             Violation::Closed
             | Violation::NoSharedStorage
+            | Violation::NoFirewall
             | Violation::PoolUnusable { .. }
             | Violation::Unmeasured => 100.0,
         }
@@ -121,14 +123,10 @@ impl Model {
     /// Describes a violation, to follow the name of its node.
     pub(super) fn describe(&self, guest: &Guest, node: usize, violation: Violation) -> String {
         let (name, pools) = (|node| self.layout().name(node), &self.layout().nodes[node].pools);
-        let short = |what: &str, needs, has: i64| {
-            // The last MiB must stay free.
-            let (needs, has) = sizes(needs, has - 1);
-            format!("has {has} of {what} left, but {needs} is needed")
-        };
         match violation {
             Violation::Closed => self.layout().nodes[node].closed().unwrap_or_default().to_owned(),
             Violation::NoSharedStorage => "has no shared_storage_dir".to_owned(),
+            Violation::NoFirewall => "cannot enforce security groups".to_owned(),
             Violation::Unmeasured => "has not reported its resources yet".to_owned(),
             Violation::Filtered => {
                 format!(
@@ -343,4 +341,10 @@ impl Demand {
             ..self.clone()
         }
     }
+}
+
+fn short(what: &str, needs: i64, has: i64) -> String {
+    // The last MiB must stay free.
+    let (needs, has) = sizes(needs, has - 1);
+    format!("has {has} of {what} left, but {needs} is needed")
 }

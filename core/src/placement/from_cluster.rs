@@ -67,6 +67,7 @@ impl Guest {
             replica_disk: replica_disk(instance),
             shares: pools::shares_of(cluster, instance),
             needs_shared_storage: instance.shared_volumes().any(|it| it.pool == PoolName::SHARED_FILE),
+            needs_firewall: cluster.firewall_needs(instance),
             template: instance.template.ganeti_name(),
             reach,
             power: match (instance.offline, instance.up) {
@@ -218,6 +219,7 @@ fn layout_of(cluster: &Cluster, hosts: &Hosts) -> Layout {
                 .then(|| "is unreachable".to_owned())
                 .or_else(lacks),
             lacks_shared_storage: host.is_some_and(|host| host.lacks_shared_storage),
+            lacks_firewall: host.map(|host| host.lacks_firewall).unwrap_or_default(),
             pools: pools::rooms_of(cluster, host, groups[group].policy.overcommit().disk),
             is_measured: measured.is_some(),
             total,

@@ -5,7 +5,10 @@ use std::{
     sync::Arc,
 };
 
-use crate::{cpu::HostCpu, facts::NodeFacts, names::NodeName, shared_map::SharedMap, storage::PoolName};
+use crate::{
+    cpu::HostCpu, facts::NodeFacts, firewall::TapModes, names::NodeName, shared_map::SharedMap,
+    storage::PoolName,
+};
 
 /// The resources that a node last reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -15,6 +18,8 @@ pub struct Host {
     pub disk_mib: Option<u64>,
     /// Whether it has no directory for shared disks.
     pub lacks_shared_storage: bool,
+    /// The modes in which it cannot enforce security groups.
+    pub lacks_firewall: TapModes,
     /// The added pools that it has reported on.
     pub pools: BTreeMap<PoolName, PoolState>,
     pub cpu: Option<Arc<HostCpu>>,

@@ -7,7 +7,9 @@ use super::{
     pools::Room,
     tags::{NodeTags, TagRules},
 };
-use crate::{cpu::HostCpu, groups::AllocPolicy, ipolicy::InstancePolicy, params::NodeFields};
+use crate::{
+    cpu::HostCpu, firewall::TapModes, groups::AllocPolicy, ipolicy::InstancePolicy, params::NodeFields,
+};
 
 /// The largest amount in a model. Sums of a million such amounts still fit in an `i64`.
 pub(super) const AMOUNT_MAX: i64 = 1 << 40;
@@ -84,6 +86,7 @@ pub(super) struct Node {
     /// The reason why it cannot take instances although it is online, such as `is unreachable`.
     pub(super) obstacle: Option<String>,
     pub(super) lacks_shared_storage: bool,
+    pub(super) lacks_firewall: TapModes,
     /// By the index of the pool.
     pub(super) pools: Vec<Room>,
     /// Otherwise its amounts are stand-ins, which only serve to spread instances.

@@ -56,8 +56,9 @@ impl Ledger {
             | ConfigPart::Client(_)
             | ConfigPart::Access(_)
             | ConfigPart::Cleanup(_)
-            | ConfigPart::Network(_) => {}
+            | ConfigPart::SecurityGroup(_) => {}
             ConfigPart::Instance(_)
+            | ConfigPart::Network(_)
             | ConfigPart::Globals
             | ConfigPart::Node(_)
             | ConfigPart::Group(_)

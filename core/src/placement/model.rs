@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     disk_template::Reach,
+    firewall::TapModes,
     params::{NodeFilter, TagScope},
 };
 
@@ -38,6 +39,7 @@ pub struct Guest {
     pub(super) shares: Shares,
     /// Whether it has a disk in the built-in pool `sharedfile`.
     pub(super) needs_shared_storage: bool,
+    pub(super) needs_firewall: TapModes,
     /// Ganeti's name of its disk template.
     pub(super) template: &'static str,
     pub(super) reach: Reach,
@@ -161,6 +163,7 @@ impl Model {
             auto_balance: guest.auto_balance,
             reach: guest.reach,
             needs_shared_storage: guest.needs_shared_storage,
+            needs_firewall: guest.needs_firewall,
             shares: guest.shares.clone(),
             rules: (rules != Rules::default()).then(|| Arc::new(rules)),
         }

@@ -28,6 +28,7 @@ pub enum Severity {
 pub(super) enum Violation {
     Closed,
     NoSharedStorage,
+    NoFirewall,
     PoolUnusable {
         pool: usize,
     },
@@ -92,6 +93,7 @@ impl Violation {
         match self {
             Violation::Closed
             | Violation::NoSharedStorage
+            | Violation::NoFirewall
             | Violation::PoolUnusable { .. }
             | Violation::Cpu { .. } => Severity::Closed,
             Violation::Filtered | Violation::Dedicated { .. } => Severity::Required,
@@ -179,6 +181,8 @@ impl Usage {
             report(index, Violation::Closed)?;
         } else if node.lacks_shared_storage && demand.needs_shared_storage {
             report(index, Violation::NoSharedStorage)?;
+        } else if node.lacks_firewall.overlaps(demand.needs_firewall) {
+            report(index, Violation::NoFirewall)?;
         } else if let Some(&(pool, _)) =
             demand.shares().iter().find(|(pool, _)| node.pools[*pool].problem.is_some())
         {

@@ -12,7 +12,7 @@ use super::{
     score::{Objective, Points, Sums},
     tags::Affinity,
 };
-use crate::disk_template::Reach;
+use crate::{disk_template::Reach, firewall::TapModes};
 
 /// The nodes of an instance, by index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,6 +67,7 @@ pub(super) struct Demand {
     pub(super) auto_balance: bool,
     pub(super) reach: Reach,
     pub(super) needs_shared_storage: bool,
+    pub(super) needs_firewall: TapModes,
     pub(super) rules: Option<Arc<Rules>>,
 }
 

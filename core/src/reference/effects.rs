@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::ops::{
-    CheckInput, EffectKind, InstanceFailover, InstanceMove, InstanceRestore, JobFacts, Op, Operation, ROWS,
-    Row, all_examples,
+    CheckInput, ClusterModify, EffectKind, InstanceAdd, InstanceFailover, InstanceModify, InstanceMove,
+    InstanceRemove, InstanceRestore, JobFacts, NetworkAdd, Op, Operation, ROWS, Row, SnapshotRollback,
+    all_examples,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +21,16 @@ pub struct OperationEffects {
 /// The operations that reconfigure an instance only in a situation that no example has: a move to a group in which a network has
 /// another link, and the restore of a backup without Secure Boot or a TPM.
 const ALSO_RECONFIGURE: [Row; 3] = [InstanceFailover::ROW, InstanceMove::ROW, InstanceRestore::ROW];
+
+/// The operations that change the firewall if an instance or a network has security groups, which their examples lack.
+const ALSO_CHANGE_FIREWALL: [Row; 6] = [
+    InstanceAdd::ROW,
+    InstanceModify::ROW,
+    InstanceRemove::ROW,
+    SnapshotRollback::ROW,
+    NetworkAdd::ROW,
+    ClusterModify::ROW,
+];
 
 /// Lists all operations, in the order of the table.
 pub fn operation_effects() -> Vec<OperationEffects> {
@@ -38,6 +49,7 @@ pub fn operation_effects() -> Vec<OperationEffects> {
         let entry = all.iter_mut().find(|it| it.row == op.row()).expect("every operation has a row");
         entry.kinds.extend(prepared.effects.kinds);
         entry.kinds.extend(ALSO_RECONFIGURE.contains(op.row()).then_some(EffectKind::Reconfigure));
+        entry.kinds.extend(ALSO_CHANGE_FIREWALL.contains(op.row()).then_some(EffectKind::ChangeFirewall));
         entry.submits |= !prepared.plan.follow_ups.is_empty();
         entry.is_open |= matches!(op, Op::ClusterReconcile(_) | Op::JobRepair(_));
     }

@@ -253,6 +253,12 @@ impl GuestSpec {
                 disk.volume = there.volume.clone();
             }
         }
+        for nic in &mut self.nics {
+            // They may have changed since the start.
+            if let Some(there) = planned.nics.iter().find(|it| (it.id, it.network) == (nic.id, nic.network)) {
+                nic.params.security_groups = there.params.security_groups.clone();
+            }
+        }
         for nic in self.nics.iter_mut().filter(|nic| nic.network.is_some()) {
             let is_same = |there: &&NicSpec| {
                 (there.id, there.network, there.params.mode) == (nic.id, nic.network, nic.params.mode)

@@ -40,6 +40,11 @@ fn settings(cluster: &Cluster, instance: &Instance) -> impl PartialEq {
     (fields(instance, &[ELSEWHERE, BOOKKEEPING].concat()), disks, inherited)
 }
 
+fn groups(cluster: &Cluster, instance: &Instance) -> Vec<String> {
+    let all = instance.nics.iter().map(|nic| cluster.enforced_groups(instance, nic).to_string());
+    all.filter(|names| !names.is_empty()).collect()
+}
+
 fn instance_changes(old: &Cluster, new: &Cluster) -> Vec<Change> {
     let find = |cluster: &Cluster, uuid| cluster.instances.values().find(|it| it.uuid == uuid).cloned();
     let mut changes = Vec::new();
@@ -65,6 +70,7 @@ fn instance_changes(old: &Cluster, new: &Cluster) -> Vec<Change> {
                     (Kind::Interrupt, before.up && !after.up),
                     (Kind::Start, !before.up && after.up),
                     (Kind::ChangeAccess, before.project != after.project),
+                    (Kind::ChangeFirewall, groups(old, &before) != groups(new, &after)),
                 ]
             }
             (None, Some(after)) => vec![(Kind::Create, true), (Kind::Start, after.up)],
@@ -100,6 +106,7 @@ fn cluster_changes(old: &Cluster, new: &Cluster) -> Vec<Change> {
             tags,
             groups,
             networks,
+            security_groups,
             nodes,
             images,
             clients,
@@ -135,6 +142,7 @@ fn cluster_changes(old: &Cluster, new: &Cluster) -> Vec<Change> {
         );
         [
             (Kind::ChangeAccess, format!("{:?}", (hooks, allowed, clients, access))),
+            (Kind::ChangeFirewall, format!("{:?}", Vec::from_iter(security_groups.values()))),
             (Kind::ChangeCluster, format!("{:?}", (settings, objects, remotes))),
         ]
     };

@@ -1,7 +1,7 @@
 //! Laws of hooks, steps, undo and cleanups, on every example of every operation.
 
 use muster_core::{
-    calls::{Call, MirrorCall, NodeCall},
+    calls::{Call, FirewallCall, MasterCall, MirrorCall, NodeCall},
     engine::{ErrorKind, Input, Outcome},
     hooks::{HookPhase, HooksVersion},
     names::NodeName,
@@ -266,9 +266,13 @@ fn a_call_that_comes_twice_changes_nothing_more() {
     }
 }
 
-/// Copies that are made beside a guest are what the operation is for.
+/// Copies that are made beside a guest, and new firewall rules, are the purpose of their operations.
 fn is_asked_for(cleanup: &Call) -> bool {
-    matches!(cleanup, Call::Node(_, NodeCall::Mirror(MirrorCall::Start { .. })))
+    matches!(
+        cleanup,
+        Call::Node(_, NodeCall::Mirror(MirrorCall::Start { .. }))
+            | Call::Master(MasterCall::Firewall(FirewallCall::Update { is_required: true }))
+    )
 }
 
 /// The next use of the copies does it.

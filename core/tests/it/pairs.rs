@@ -91,6 +91,7 @@ fn reserve(name: &str, ip: Ipv4Addr) -> Op {
         release: Vec::new(),
         dns: Default::default(),
         spoof_filter: Default::default(),
+        security_groups: Default::default(),
     })
 }
 
@@ -137,6 +138,7 @@ fn operations() -> Vec<Op> {
             tags: Default::default(),
             dns: Default::default(),
             spoof_filter: Default::default(),
+            security_groups: Default::default(),
         })
     };
     let address = Op::NodeModify(NodeModify {
@@ -190,7 +192,7 @@ fn operations() -> Vec<Op> {
     operations.extend(instance_operations());
     let of_table = all_examples().into_iter().map(|(_, _, op)| op);
     operations.extend(of_table.filter(|op| match op.row().object {
-        ObjectKind::Group | ObjectKind::Network => true,
+        ObjectKind::Group | ObjectKind::Network | ObjectKind::SecurityGroup => true,
         ObjectKind::Instance | ObjectKind::Node | ObjectKind::Cluster => false,
     }));
     operations

@@ -40,6 +40,7 @@ pub(crate) fn store_record(stored: &mut Option<Cluster>, cluster: Option<&Cluste
         ConfigPart::Instance(key) => store_entry!(instances, key),
         ConfigPart::Export(key) => store_entry!(exports, key),
         ConfigPart::Image(key) => store_entry!(images, key),
+        ConfigPart::SecurityGroup(key) => store_entry!(security_groups, key),
         ConfigPart::Access(key) => match cluster.access.get(key) {
             Some(record) => stored.access.put(record),
             None => stored.access.remove(key),

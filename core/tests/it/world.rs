@@ -433,6 +433,7 @@ impl World {
             }
             MasterCall::ImageFetch { image, .. } => assert!(self.images.contains(&image.uuid), "{image:?}"),
             MasterCall::ImageDelete { image } => drop(self.images.remove(&image.uuid)),
+            MasterCall::Firewall(_) => {}
             MasterCall::CaCreate { .. } => self.ca = true,
             MasterCall::CaRemove => self.ca = false,
             MasterCall::CaReplace | MasterCall::CaEnd => assert!(self.ca, "there are keys to be replaced"),

@@ -19,7 +19,7 @@ use crate::{
         events::{event_hooks, notifications},
         guests::{comparison, mirrors, recovery, watcher},
         health::{monitor, pools},
-        hosts::{hookset, host_facts, renewal},
+        hosts::{firewalls, hookset, host_facts, renewal},
         master::Master,
         state::LeaderState,
         upkeep,
@@ -58,6 +58,7 @@ pub(crate) fn start(master: &Master) {
         )),
         Task::optional("write-guards").run(recovery::run_guards(handle.clone())),
         Task::optional("mirror-repair").run(mirrors::run(handle.clone(), holds_resync)),
+        Task::optional("firewalls").run(firewalls::run(handle.clone(), term.firewalls.clone())),
         Task::optional("hook-sets").run(hookset::run(hook_sets.clone())),
         Task::optional("hook-source").run(hookset::run_source_watch(hook_sets.clone())),
         Task::optional("host-facts").run(host_facts::run(

@@ -222,6 +222,7 @@ impl Promotion<'_> {
             notifier: Arc::new(Notifier::load(records, self.config.store())?),
             allocator_dir: self.config.allocator_dir.clone(),
             image_fetches: Default::default(),
+            firewalls: Default::default(),
             port: self.doors.port.clone(),
             address,
             advertised_ip: self.config.advertised_ip(),

@@ -115,6 +115,7 @@ impl Master {
             roll: None,
             pools: Default::default(),
             backup_schedules: Default::default(),
+            security_groups: Default::default(),
             offsite: Default::default(),
             transition: None,
             unconfirmed: Default::default(),

@@ -25,8 +25,8 @@ use super::{
     events::{notifications::Notifier, problems::Problems},
     guests::{recovery::Recovery, watcher::Watcher},
     hosts::{
-        enrol::Enrolment, hookset::HookSets, host_facts::HostFactsStore, images::Fetches,
-        master_address::AddressManager,
+        enrol::Enrolment, firewalls::Firewalls, hookset::HookSets, host_facts::HostFactsStore,
+        images::Fetches, master_address::AddressManager,
     },
 };
 use crate::{
@@ -55,6 +55,7 @@ pub(crate) struct LeaderState {
     pub(crate) notifier: Arc<Notifier>,
     pub(crate) allocator_dir: PathBuf,
     pub(crate) image_fetches: Fetches,
+    pub(crate) firewalls: Arc<Firewalls>,
     pub(crate) port: Arc<TcpPort>,
     /// The address that the master has beside its host's own.
     pub(crate) address: AddressManager,

@@ -14,13 +14,15 @@ use std::{
 use muster_core::names::NodeName;
 use muster_host::{Pace, VERSION, lock};
 use muster_proto::{
+    convert::firewall::MESSAGE_BYTES_MAX,
     transport::{
         CONNECT_LIMIT, ClientTls, DialCause, ExpectedPeer, FirstByte, Keepalive, PROTOCOLS, PingError, Pins,
         TlsState, check_protocols, common_protocol, connect_tls_once, connect_unix_once, describe, ping,
     },
     v1::{
         self, agent_service_client::AgentServiceClient, hook_service_client::HookServiceClient,
-        node_command_service_client::NodeCommandServiceClient, node_service_client::NodeServiceClient,
+        node_command_service_client::NodeCommandServiceClient,
+        node_firewall_service_client::NodeFirewallServiceClient, node_service_client::NodeServiceClient,
         transfer_service_client::TransferServiceClient,
     },
 };
@@ -110,6 +112,10 @@ impl Link {
 
     pub(super) fn node(&self) -> NodeServiceClient<PacedChannel> {
         NodeServiceClient::new(self.channel.clone())
+    }
+
+    pub(super) fn firewall(&self) -> NodeFirewallServiceClient<PacedChannel> {
+        NodeFirewallServiceClient::new(self.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     pub(super) fn commands(&self) -> NodeCommandServiceClient<PacedChannel> {

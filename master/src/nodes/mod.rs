@@ -30,6 +30,7 @@ mod error;
 mod execute;
 mod facts;
 mod fence;
+mod firewall;
 mod hooks;
 mod hookset;
 pub(crate) mod images;

@@ -148,6 +148,7 @@ impl Shared {
             ConfigPart::Cleanup(_)
             | ConfigPart::Export(_)
             | ConfigPart::Image(_)
+            | ConfigPart::SecurityGroup(_)
             | ConfigPart::Group(_)
             | ConfigPart::Network(_)
             | ConfigPart::ClusterTags

@@ -3,14 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use muster_core::{
-    names::InstanceName,
+    names::{InstanceName, SecurityGroupName},
     ops::{
         CheckInput, ObjectKind, Op, SubmitContext,
         desired::{InstanceDescription, NetworkDescription},
     },
 };
 use muster_proto::{
-    convert::{fields, group::network_info, operation::desired},
+    convert::{fields, firewall, group::network_info, operation::desired},
     transport::refusal_status,
     v1::{self, desired_state_service_server::DesiredStateService},
 };
@@ -37,8 +37,8 @@ impl DesiredStateService for DesiredState {
         call.audit(|it| it.target = op.target());
         let authorize =
             |op: &mut Op| op.authorize(Some(cluster), &call.who).map_err(|why| named(op, denied(why)));
-        if op.object_kind() == ObjectKind::Network {
-            // A network's role does not depend on its name, which a denial must not reveal.
+        if op.object_kind() != ObjectKind::Instance {
+            // The role does not depend on whether the object exists, which a denial must not reveal.
             authorize(&mut op)?;
         }
         uuid.map_or(Ok(()), |uuid| op.locate(uuid, cluster, &call.who.rights))
@@ -56,7 +56,12 @@ impl DesiredStateService for DesiredState {
         let network = compared.object.and_then(|uuid| cluster.networks.get(&uuid));
         let instance = InstanceName::parse(&op.target()).ok().and_then(|name| cluster.instances.get(&name));
         let instance = instance.filter(|it| compared.object == Some(it.uuid));
+        let group =
+            SecurityGroupName::parse(&op.target()).ok().and_then(|name| cluster.security_groups.get(&name));
+        let group = group.filter(|it| compared.object == Some(it.uuid));
         let mut plan = v1::ChangePlan {
+            current_security_group: group.map(firewall::group_description),
+            security_group: group.map(firewall::group_info),
             current_instance: instance
                 .map(|it| desired::instance_description(&it.name, InstanceDescription::of(cluster, it))),
             current_network: network

@@ -6,6 +6,7 @@ use muster_core::{
     access::{Access, Record},
     edit::ConfigPart,
     engine::{Job, JobBrief},
+    firewall::SecurityGroup,
     groups::Group,
     hooks::HookPolicy,
     hypervisor::HypervisorKind,
@@ -112,6 +113,9 @@ fn change(cluster: &Cluster, touched: &ConfigPart, changes: &mut BTreeMap<String
         ConfigPart::Network(uuid) => {
             changes.insert(keys::network(*uuid), cluster.networks.get(uuid).map(encode));
         }
+        ConfigPart::SecurityGroup(name) => {
+            changes.insert(keys::security_group(name), cluster.security_groups.get(name).map(encode));
+        }
         ConfigPart::ClusterTags => {
             changes.insert(keys::CLUSTER_TAGS.to_owned(), encode_tags(cluster));
         }
@@ -143,6 +147,9 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
     changes.extend(cluster.cleanups.iter().map(|(id, cleanup)| (keys::cleanup(*id), Some(encode(cleanup)))));
     changes.extend(cluster.groups.iter().map(|(uuid, group)| (keys::group(*uuid), Some(encode(group)))));
     changes.extend(cluster.networks.iter().map(|(uuid, it)| (keys::network(*uuid), Some(encode(it)))));
+    changes.extend(
+        cluster.security_groups.iter().map(|(name, it)| (keys::security_group(name), Some(encode(it)))),
+    );
     changes.extend(cluster.transition.iter().map(|it| (keys::TRANSITION.to_owned(), Some(encode(it)))));
     changes.extend(encode_unconfirmed(cluster).map(|it| (keys::UNCONFIRMED.to_owned(), Some(it))));
     changes.extend(cluster.roll.iter().map(|roll| (keys::ROLL.to_owned(), Some(encode(roll)))));
@@ -254,6 +261,9 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
         pools: optional(records, keys::POOLS)?.unwrap_or_default(),
         groups: objects(records, keys::GROUP, |group: &Group| (keys::group(group.uuid), group.uuid))?,
         networks: objects(records, keys::NETWORK, |it: &Network| (keys::network(it.uuid), it.uuid))?,
+        security_groups: objects(records, keys::SECURITY_GROUP, |it: &SecurityGroup| {
+            (keys::security_group(&it.name), it.name.clone())
+        })?,
     };
     Ok(Some(cluster))
 }
@@ -284,6 +294,7 @@ fn check_no_parts(records: &Records) -> Result<(), ClusterRecordError> {
         keys::CLEANUP,
         keys::GROUP,
         keys::NETWORK,
+        keys::SECURITY_GROUP,
         keys::CLUSTER_TAGS,
     ];
     match parts.iter().find_map(|prefix| with_prefix(records, prefix).next()) {

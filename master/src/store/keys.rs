@@ -3,7 +3,7 @@
 use muster_core::{
     access::Key,
     model::CleanupId,
-    names::{ClientName, InstanceName, NodeName, OsName},
+    names::{ClientName, InstanceName, NodeName, OsName, SecurityGroupName},
 };
 use muster_proto::transport::Fingerprint;
 use uuid::Uuid;
@@ -83,11 +83,16 @@ pub const ISSUED: &str = "issued/";
 pub const GROUP: &str = "group/";
 /// What the keys of networks begin with.
 pub const NETWORK: &str = "network/";
+pub const SECURITY_GROUP: &str = "security_group/";
 /// The cluster's tags, where it has any.
 pub const CLUSTER_TAGS: &str = "cluster_tags";
 
 pub fn group(uuid: Uuid) -> String {
     format!("{GROUP}{uuid}")
+}
+
+pub fn security_group(name: &SecurityGroupName) -> String {
+    format!("{SECURITY_GROUP}{name}")
 }
 
 pub fn network(uuid: Uuid) -> String {

@@ -7,6 +7,7 @@ use muster_core::{
     cloud_init::CloudInitError,
     devices::{DeviceRef, Mac},
     disk_template::DiskTemplate,
+    firewall::RuleError,
     hypervisor::HypervisorKind,
     names::{ClientName, ClusterName, GroupName, InstanceName, NameError, NetworkName, NodeName, OsName},
     networks::RangeError,
@@ -41,6 +42,13 @@ pub enum WireError {
         field: &'static str,
         #[source]
         source: RangeError,
+    },
+    /// A text that is no rule or service of the firewall.
+    #[error("{field} is not valid")]
+    Rule {
+        field: &'static str,
+        #[source]
+        source: RuleError,
     },
     /// A text that is no tag.
     #[error("{field} is not valid")]

@@ -81,6 +81,7 @@ pub fn network_info(cluster: &Cluster, network: &Network) -> v1::NetworkInfo {
         tags: network.tags.to_texts(),
         dns: network.dns.iter().map(ToString::to_string).collect(),
         spoof_filter: network.spoof_filter,
+        security_groups: network.security_groups.iter().map(ToString::to_string).collect(),
     }
 }
 

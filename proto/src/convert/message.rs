@@ -10,11 +10,12 @@ use muster_core::{
     certificates::ClientRole,
     devices::DeviceRef,
     disk_template::DiskTemplate,
+    firewall::{GroupNames, Rule},
     groups::AllocPolicy,
     model::backup::{TimeOfDay, TimeZone},
     names::{
         ClientName, ClusterName, GenerationName, GroupName, InstanceName, NetworkName, NodeName, OsName,
-        ProjectName, RemoteName, ScheduleName, SnapshotName, TokenName, UserName,
+        ProjectName, RemoteName, ScheduleName, SecurityGroupName, SnapshotName, TokenName, UserName,
     },
     networks::{MacPrefix, Subnet, Subnet6},
     node_access::FilePath,
@@ -86,6 +87,8 @@ texts! {
     GroupName: fields::group, Into::into;
     NetworkName: fields::network, Into::into;
     OsName: fields::os, Into::into;
+    SecurityGroupName: |field, text| SecurityGroupName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
+    Rule: |field, text| text.parse().map_err(|source| WireError::Rule { field, source }), Into::into;
     SnapshotName: |field, text| SnapshotName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
     ScheduleName: |field, text| ScheduleName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
     ProjectName: |field, text| ProjectName::parse(text).map_err(|source| WireError::Name { field, source }), Into::into;
@@ -250,6 +253,16 @@ impl Field for Tags {
     }
     fn write(self) -> Vec<String> {
         self.to_texts()
+    }
+}
+
+impl Field for GroupNames {
+    type Wire = Vec<String>;
+    fn read(field: &'static str, wire: Vec<String>) -> Result<Self, WireError> {
+        items::<SecurityGroupName, _>(field, wire)
+    }
+    fn write(self) -> Vec<String> {
+        self.0.into_iter().map(Into::into).collect()
     }
 }
 

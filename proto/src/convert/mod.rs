@@ -5,6 +5,7 @@ pub mod backup;
 pub mod calls;
 mod cloud_init;
 pub mod fields;
+pub mod firewall;
 mod ganeti;
 pub mod group;
 mod guest;

@@ -65,7 +65,7 @@ pub fn submit(wire: v1::SubmitRequest, local: &NodeName) -> Result<Submit, WireE
     let v1::Precondition { uuid, serial } = wire.precondition.unwrap_or_default();
     let precondition = Precondition { uuid: Field::read("precondition.uuid", uuid)?, serial };
     if !precondition.is_empty() && !op.takes_precondition() {
-        let right = "only an operation on one instance or network takes a precondition";
+        let right = "only an operation on one instance, network or security group takes a precondition";
         return Err(WireError::wrong("precondition", op.row().op_id, right));
     }
     Ok(Submit {
@@ -204,7 +204,7 @@ operations! {
     MirrorRemove { instance, disk, disk_id }
     MirrorsSettle { instance, wait }
     MirrorsSync { instance }
-    NetworkAdd { name, subnet, gateway, subnet6, gateway6, mac_prefix, reserved, tags, dns, spoof_filter }
+    NetworkAdd { name, subnet, gateway, subnet6, gateway6, mac_prefix, reserved, tags, dns, spoof_filter, security_groups }
     NetworkDisconnect { network, group }
     NetworkRemove { name }
     NetworkRename { name, new_name }
@@ -235,6 +235,9 @@ operations! {
     ScheduleAdd { name, settings }
     ScheduleModify { name, settings }
     ScheduleRemove { name }
+    SecurityGroupAdd { name, rules }
+    SecurityGroupModify { name, add_rules, remove_rules }
+    SecurityGroupRemove { name }
     SnapshotCreate { instance, name }
     SnapshotRemove { instance, name }
     StorageAdd { name, kind, params, groups, default_for, no_check }
@@ -250,7 +253,7 @@ operations! {
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
         BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile,
-        InstanceApply, InstanceRestore, NetworkApply, SiteRestore, BackupUpload, InstanceWhileStopped
+        InstanceApply, InstanceRestore, NetworkApply, SiteRestore, BackupUpload, InstanceWhileStopped, SecurityGroupApply
 }
 
 #[cfg(test)]

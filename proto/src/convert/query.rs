@@ -179,7 +179,7 @@ fn nic_info(cluster: &Cluster, instance: &Instance, nic: &Nic) -> v1::NicInfo {
         params: params::sparse(&[
             (Layer::Cluster, &cluster.defaults.nic),
             (layer, &own),
-            (Layer::Instance, &nic.params.filter_only()),
+            (Layer::Instance, &nic.params.spoof_filter_only()),
         ]),
         slot: nic.slot.to_string(),
     }

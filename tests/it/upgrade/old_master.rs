@@ -50,7 +50,9 @@ fn clients_handle_every_field_that_a_master_of_0_2_0_would_skip() {
         // That master applies no policy to a start.
         "InstanceStart.ignore_ipolicy",
         "MirrorsSettle.wait",
+        "NetworkAdd.security_groups",
         "NetworkAdd.spoof_filter",
+        "NetworkModify.security_groups",
         "NetworkModify.spoof_filter",
         "OsAdd.project",
         "OsAdd.source_sha256",

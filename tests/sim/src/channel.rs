@@ -285,6 +285,7 @@ impl Simulation {
             MasterCall::CaCreate { .. }
             | MasterCall::ImageFetch { .. }
             | MasterCall::ImageDelete { .. }
+            | MasterCall::Firewall(_)
             | MasterCall::CaRemove
             | MasterCall::CaReplace
             | MasterCall::CaEnd
@@ -323,6 +324,7 @@ impl Simulation {
             | MasterCall::CaCreate { .. }
             | MasterCall::ImageFetch { .. }
             | MasterCall::ImageDelete { .. }
+            | MasterCall::Firewall(_)
             | MasterCall::CaRemove
             | MasterCall::CaReplace
             | MasterCall::CaEnd

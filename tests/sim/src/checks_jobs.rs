@@ -31,8 +31,9 @@ use super::{
 const ENDED_WITHIN_MS: u64 = 15_000;
 
 /// What the keys of the configuration's records begin with.
-const CONFIGURATION: [&str; 8] = [
+const CONFIGURATION: [&str; 9] = [
     keys::CLUSTER,
+    keys::SECURITY_GROUP,
     keys::NODE,
     keys::INSTANCE,
     keys::EXPORT,
@@ -424,6 +425,7 @@ fn key_of(touched: ConfigPart) -> Option<String> {
         ConfigPart::Instance(name) => Some(keys::instance(&name)),
         ConfigPart::Export(uuid) => Some(keys::export(uuid)),
         ConfigPart::Image(name) => Some(keys::image(&name)),
+        ConfigPart::SecurityGroup(name) => Some(keys::security_group(&name)),
         ConfigPart::Client(name) => Some(keys::client(&name)),
         ConfigPart::Access(key) => Some(keys::access(&key)),
         ConfigPart::Cleanup(id) => Some(keys::cleanup(id)),

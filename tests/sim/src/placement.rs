@@ -29,6 +29,7 @@ impl Simulation {
             facts,
             disk_mib: Some(1 << 20),
             lacks_shared_storage: false,
+            lacks_firewall: Default::default(),
             pools: Default::default(),
         });
         let nodes = self.nodes.iter().filter(|_| self.options.placement);

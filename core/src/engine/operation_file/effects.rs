@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::objects::{Object, instance_object};
+use super::objects::{Object, RuleObject, instance_object};
 use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
@@ -20,6 +20,7 @@ pub(super) struct EffectPart<'a> {
     others: Vec<OtherPart<'a>>,
     source: Option<&'a DataLocation>,
     destination: Option<&'a DataLocation>,
+    opens: Vec<RuleObject<'a>>,
 }
 
 #[derive(Serialize)]
@@ -46,6 +47,7 @@ impl<'a> EffectPart<'a> {
             others: others.map(|(name, tags)| OtherPart { name, tags }).collect(),
             source: effect.source.as_ref(),
             destination: effect.destination.as_ref(),
+            opens: effect.opens.iter().map(RuleObject::of).collect(),
         }
     }
 }

@@ -4,6 +4,7 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    sync::LazyLock,
 };
 
 use serde::Serialize;
@@ -12,9 +13,10 @@ use uuid::Uuid;
 use crate::{
     devices::{DeviceName, Mac},
     edit::Edit,
+    firewall::{GroupNames, Peer, PortRange, Protocol, Rule, SecurityGroup},
     groups::Group,
     model::{Cluster, Disk, Instance, Nic, Node},
-    names::{GroupName, InstanceName, NetworkName, NodeName},
+    names::{GroupName, InstanceName, NetworkName, NodeName, ProjectName, SecurityGroupName},
     networks::{Connection, Network, Subnet, Subnet6},
     ops::{ObjectKind, Op},
     params::Params,
@@ -51,6 +53,9 @@ impl Target {
                 Some(uuid) => cluster.groups.get(&uuid)?,
                 None => cluster.group_named(&GroupName::parse(name).ok()?)?,
             }),
+            ObjectKind::SecurityGroup => {
+                security_group_object(cluster.security_groups.get(&SecurityGroupName::parse(name).ok()?)?)
+            }
             ObjectKind::Network => network_object(
                 cluster,
                 match uuid {
@@ -129,6 +134,11 @@ enum Fields<'a> {
         subnet6: Option<&'a Subnet6>,
         gateway6: Option<Ipv6Addr>,
         groups: BTreeMap<&'a str, ConnectionObject<'a>>,
+        security_groups: &'a GroupNames,
+    },
+    SecurityGroup {
+        project: Option<ProjectName>,
+        rules: Vec<RuleObject<'a>>,
     },
 }
 
@@ -155,6 +165,46 @@ struct ConnectionObject<'a> {
     mode: &'static str,
     link: &'a str,
     vlan: &'a str,
+}
+
+#[derive(Serialize)]
+pub(super) struct RuleObject<'a> {
+    text: &'a Rule,
+    direction: &'static str,
+    protocol: String,
+    /// Inclusive ranges. A rule for all ports has one, so that a guard needs no special case.
+    ports: Vec<[u16; 2]>,
+    /// Both IP versions' shortest prefixes stand for `any`.
+    prefixes: Vec<String>,
+    group: Option<&'a SecurityGroupName>,
+}
+
+impl<'a> RuleObject<'a> {
+    pub(super) fn of(rule: &'a Rule) -> Self {
+        let ports = match (rule.service.protocol(), rule.service.ports()) {
+            (Protocol::Any | Protocol::Tcp | Protocol::Udp, []) => &[PortRange::ALL],
+            (_, ports) => ports,
+        };
+        RuleObject {
+            text: rule,
+            direction: rule.direction.as_str(),
+            protocol: rule.service.protocol().to_string(),
+            ports: ports.iter().map(|range| [range.first, range.last]).collect(),
+            prefixes: match &rule.peer {
+                Peer::Any => vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()],
+                Peer::Prefix(prefix) => vec![format!("{}/{}", prefix.first(), prefix.mask().count_ones())],
+                Peer::Group(_) => Vec::new(),
+            },
+            group: rule.peer.group(),
+        }
+    }
+}
+
+fn security_group_object(group: &SecurityGroup) -> Object<'_> {
+    static NO_TAGS: LazyLock<Tags> = LazyLock::new(Tags::default);
+    let rules = group.rules.iter().map(RuleObject::of).collect();
+    let fields = Fields::SecurityGroup { project: group.name.project(), rules };
+    Object { name: group.name.as_str(), uuid: group.uuid, tags: &NO_TAGS, fields }
 }
 
 pub(super) fn cluster_object(cluster: &Cluster) -> Object<'_> {
@@ -243,6 +293,7 @@ fn network_object<'a>(cluster: &'a Cluster, network: &'a Network) -> Object<'a> 
         subnet6: network.subnet6.as_ref(),
         gateway6: network.gateway6,
         groups: network.groups.iter().filter_map(connection).collect(),
+        security_groups: &network.security_groups,
     };
     Object { name: network.name.as_str(), uuid: network.uuid, tags: &network.tags, fields }
 }

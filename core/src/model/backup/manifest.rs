@@ -14,6 +14,7 @@ use crate::{
     devices::{BUS_SLOT_FIRST, DISKS_MAX, DeviceName, Mac, NICS_MAX, Slot},
     model::{Export, ExportedDisk, ExportedNic, Instance, InstanceParams, backup::Generation},
     names::{InstanceName, NetworkName, NodeName, OsName},
+    params::GroupNames,
     params::{BeParams, DiskParams, HvParams, NicParams, Overrides, ParamChange, resolve},
     tags::Tags,
     text::visible_line,
@@ -86,6 +87,8 @@ struct NicEntry {
     network: Option<NetworkName>,
     slot: String,
     parameters: Overrides<NicParams>,
+    #[serde(default, skip_serializing_if = "GroupNames::is_empty")]
+    network_security_groups: GroupNames,
 }
 
 fn version_of(sequence: Option<u64>, generation: Option<u32>) -> u32 {
@@ -107,13 +110,14 @@ pub fn write(export: &Export, instance: &Instance) -> String {
         parameters: disk.params.clone(),
     });
     let nics = Vec::from_iter(export.nics.iter().flatten().cloned().map(
-        |ExportedNic { name, slot, mac, ip, network, params }| NicEntry {
+        |ExportedNic { name, slot, mac, ip, network, params, inherited_groups }| NicEntry {
             name,
             mac,
             ip,
             network: network.map(|(_, name)| name),
             slot: slot.to_string(),
             parameters: params,
+            network_security_groups: inherited_groups,
         },
     ));
     let (mut parameters, mut cloud_init) = (export.params.clone(), export.cloud_init.clone());
@@ -209,6 +213,7 @@ impl Manifest {
                 ip,
                 network,
                 params: entry.parameters,
+                inherited_groups: entry.network_security_groups,
             })
         };
         let be = Overrides::from_pairs([

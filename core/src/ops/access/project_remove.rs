@@ -50,9 +50,12 @@ impl Operation for ProjectRemove {
         let backups = cluster.exports.values().filter(|it| it.project == Some(uuid));
         let clients = cluster.clients.values().filter(|it| it.project == Some(uuid));
         let users = cluster.access.users.values().filter(|it| it.project == Some(uuid));
+        let groups =
+            cluster.security_groups.keys().filter(|name| name.project().as_ref() == Some(&self.name));
         let mut contents = instances
             .chain(users.map(|it| format!("user {}", it.name)))
             .chain(cluster.images_of(uuid).map(|it| format!("image {}", it.name)))
+            .chain(groups.map(|name| format!("security group {name}")))
             .chain(backups.map(|it| format!("{} on {}", it.describe(), it.node)))
             .chain(clients.map(|it| format!("the certificate of client {}", it.name)));
         if let Some(first) = contents.next() {

@@ -154,6 +154,7 @@ pub(crate) fn exported_nics(cluster: &Cluster, instance: &Instance) -> Vec<Expor
         ip: nic.ip,
         network: cluster.network_of(nic).map(|network| (network.uuid, network.name.clone())),
         params: nic.params.clone(),
+        inherited_groups: cluster.inherited_groups(instance, nic),
     });
     nics.collect()
 }

@@ -76,6 +76,11 @@ impl DefaultsChange {
         }
         let nic = self.nic.apply(&Overrides::default(), &before.nic)?;
         resolve(&[&nic]).check()?;
+        if let Some(groups) = nic.get("security_groups").filter(|it| !it.is_empty()) {
+            let accepted =
+                "no default: attach groups to a network, with gnt-network modify --security-groups";
+            return Err(ParamError::value(NicParams::NAME, "security_groups", groups, accepted));
+        }
         Ok(Defaults {
             hv: before.hv.changed(&self.hv)?,
             be: before.be.changed(&self.be)?,

@@ -1,11 +1,11 @@
-//! Preconditions, which make a job conditional on the identity and the serial number of its instance or network.
+//! Preconditions, which make a job conditional on the identity and the serial number of its target.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
     model::Instance,
-    names::{InstanceName, NetworkName},
+    names::{InstanceName, NetworkName, SecurityGroupName},
     ops::{CheckInput, ObjectKind, Op, Refusal},
 };
 
@@ -25,7 +25,7 @@ impl Precondition {
     /// Checks it for a job that holds its locks.
     pub(crate) fn check(&self, op: &Op, given: CheckInput<'_>) -> Result<(), Refusal> {
         let (kind, name) = (op.object_kind(), op.target());
-        let object = format!("{} {name}", kind.as_str().to_ascii_lowercase());
+        let object = format!("{} {name}", kind.as_str().to_ascii_lowercase().replace('_', " "));
         let why = match (given.version_of(kind, &name), self.uuid, self.serial) {
             (None, None, None | Some(0)) => return Ok(()),
             (None, ..) => "does not exist".to_owned(),
@@ -49,7 +49,7 @@ impl<'a> CheckInput<'a> {
         self.cluster.instances.get(name).filter(|it| own.is_none_or(|project| project.uuid == it.project))
     }
 
-    /// Returns the UUID and the serial number of an instance or a network.
+    /// Returns the UUID and the serial number of an instance, a network or a security group.
     pub(crate) fn version_of(&self, kind: ObjectKind, name: &str) -> Option<(Uuid, u32)> {
         match kind {
             ObjectKind::Instance => {
@@ -58,6 +58,11 @@ impl<'a> CheckInput<'a> {
             ObjectKind::Network => {
                 self.cluster.network_named(&NetworkName::parse(name).ok()?).map(|it| (it.uuid, it.serial()))
             }
+            ObjectKind::SecurityGroup => self
+                .cluster
+                .security_groups
+                .get(&SecurityGroupName::parse(name).ok()?)
+                .map(|it| (it.uuid, it.serial)),
             ObjectKind::Node | ObjectKind::Cluster | ObjectKind::Group => None,
         }
     }
@@ -66,7 +71,7 @@ impl<'a> CheckInput<'a> {
 impl Op {
     /// Whether its target is one object with a serial number.
     pub fn takes_precondition(&self) -> bool {
-        matches!(self.object_kind(), ObjectKind::Instance | ObjectKind::Network)
+        matches!(self.object_kind(), ObjectKind::Instance | ObjectKind::Network | ObjectKind::SecurityGroup)
             && !matches!(self, Op::InstanceMultiAlloc(_))
             && self.selected_backups().is_none()
     }

@@ -71,6 +71,7 @@ impl NeededRelease {
     pub const SELF_SERVICE: Self =
         NeededRelease { release: "0.4.0", feature: "such rights, images or schedules of projects" };
     pub const TEMPORARY_SHUTDOWNS: Self = NeededRelease { release: "0.4.0", feature: "temporary shutdowns" };
+    pub const SECURITY_GROUPS: Self = NeededRelease { release: "0.4.0", feature: "security groups" };
     pub const TRIMS: Self = NeededRelease { release: "0.4.0", feature: "trims" };
     pub const BURNINS: Self = NeededRelease { release: "0.4.0", feature: "burn-ins" };
     pub const AWAITED_RESYNCS: Self =

@@ -13,6 +13,7 @@ use crate::{
     cloud_init::CloudInitChange,
     devices::{DiskSettings, MacRequest, NicSettings},
     disk_template::DiskTemplate,
+    firewall::GroupNames,
     model::{Cluster, Disk, Instance, Nic},
     names::{GroupName, NodeName, OsName, ProjectName},
     networks::{Connection, MacPrefix, Network, Subnet, Subnet6},
@@ -113,6 +114,8 @@ pub struct NetworkDescription {
     pub dns: Option<Vec<IpAddr>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spoof_filter: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub security_groups: Option<GroupNames>,
     pub reserved: Option<Vec<Ipv4Addr>>,
     pub tags: Option<Tags>,
     pub connections: Option<BTreeMap<GroupName, Connection>>,
@@ -135,6 +138,7 @@ impl NetworkDescription {
             mac_prefix: exactly(network.mac_prefix.clone()),
             dns: Some(network.dns.clone()),
             spoof_filter: Some(network.spoof_filter),
+            security_groups: Some(network.security_groups.clone()),
             reserved: Some(network.reserved.iter().copied().collect()),
             tags: Some(network.tags.clone()),
             connections: Some(connections.collect()),

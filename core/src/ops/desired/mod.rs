@@ -14,6 +14,7 @@ mod matching;
 mod network;
 mod request;
 mod resets;
+mod security_group;
 mod steps;
 #[cfg(test)]
 mod tests;

@@ -96,6 +96,7 @@ impl NetworkApply {
             tags: wanted.tags.unwrap_or_default(),
             dns: wanted.dns.unwrap_or_default(),
             spoof_filter: wanted.spoof_filter.unwrap_or_default(),
+            security_groups: wanted.security_groups.unwrap_or_default(),
         })
     }
 
@@ -115,6 +116,12 @@ impl NetworkApply {
                 &now.spoof_filter,
                 &wanted.spoof_filter,
                 ToString::to_string,
+            ),
+            security_groups: out.value(
+                "security_groups",
+                &now.security_groups,
+                &wanted.security_groups,
+                |all| listed(all.iter()),
             ),
             reserve: new.difference(&old).copied().collect(),
             release: old.difference(&new).copied().collect(),

@@ -1,4 +1,4 @@
-//! A client's request for a plan, for either kind of object.
+//! A client's request for a plan, for any kind of object.
 
 use uuid::Uuid;
 
@@ -15,6 +15,9 @@ impl Op {
         if let Op::NetworkApply(op) = self {
             return Some(op.compare(given));
         }
+        if let Op::SecurityGroupApply(op) = self {
+            return Some(op.compare(given));
+        }
         if let Op::InstanceApply(op) = self { Some(op.compare(given)) } else { None }
     }
 
@@ -23,6 +26,8 @@ impl Op {
     #[must_use]
     pub fn without_expected_changes(mut self) -> Op {
         if let Op::InstanceApply(op) = &mut self {
+            op.expected_changes = None;
+        } else if let Op::SecurityGroupApply(op) = &mut self {
             op.expected_changes = None;
         } else if let Op::NetworkApply(op) = &mut self {
             op.expected_changes = None;
@@ -53,6 +58,11 @@ impl Op {
             let found = all.find(|it| it.uuid == uuid).filter(|it| rights.role_in(it.project).is_some());
             let name = &found.ok_or_else(|| unknown("instance"))?.name;
             op.rename_from = (*name != op.name).then(|| name.clone());
+        } else if let Op::SecurityGroupApply(op) = self {
+            // A group cannot be renamed.
+            if cluster.security_groups.get(&op.name).is_none_or(|it| it.uuid != uuid) {
+                return Err(unknown("security group"));
+            }
         } else if let Op::NetworkApply(op) = self {
             let name = &cluster.networks.get(&uuid).ok_or_else(|| unknown("network"))?.name;
             op.rename_from = (*name != op.name).then(|| name.clone());

@@ -273,11 +273,12 @@ impl Operation for InstanceMigrate {
             (always, context.clone(), mail),
             (cluster.clone(), context.clone(), InstanceMigrate { copy_disks: true, ..shared.clone() }),
             (
-                examples::with_pools(cluster),
+                examples::with_pools(cluster.clone()),
                 context.clone(),
                 InstanceMigrate { pool: PoolName::parse("ceph").ok(), ..shared.clone() },
             ),
-            (examples::in_pool("san"), context, shared),
+            (examples::in_pool("san"), context.clone(), shared),
+            (examples::with_firewall(cluster.clone()), context.clone(), migrate("mail1", None).2),
         ]
     }
 }

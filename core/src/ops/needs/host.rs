@@ -6,10 +6,10 @@ use crate::{
     calls::{Call, GanetiCall, MigrationCall, MirrorCall, NodeCall},
     facts::NodeFacts,
     hypervisor::HypervisorNeeds,
-    model::Cluster,
+    model::{Cluster, Instance},
     names::NodeName,
-    ops::{Plan, StepKind},
-    params::Accel,
+    ops::{JobEffects, Plan, StepKind},
+    params::{Accel, NicMode},
 };
 
 /// A capability of a host.
@@ -36,6 +36,12 @@ impl HostNeed {
     }
 }
 
+fn firewall_needs(cluster: &Cluster, instance: &Instance) -> Vec<(NodeName, NicMode)> {
+    let modes = cluster.firewall_needs(instance);
+    let nodes = instance.secondaries().into_iter().chain([instance.primary.clone()]);
+    nodes.flat_map(|node| modes.iter().map(move |mode| (node.clone(), mode))).collect()
+}
+
 impl Plan {
     /// Lists what it needs of hosts. A guest may start without the replicas that it has, but gets no new ones
     /// on a node that cannot serve them.
@@ -60,6 +66,36 @@ impl Plan {
             }
         }
         needs
+    }
+
+    /// Lists the nodes that must begin to enforce an instance's security groups, or would after a failover, with the NIC mode.
+    pub fn firewall_arrivals(&self, cluster: &Cluster) -> Vec<(NodeName, NicMode)> {
+        if cluster.security_groups.is_empty() {
+            return Vec::new();
+        }
+        let effects = JobEffects::of(cluster, self);
+        let Some(new) = &effects.after else { return Vec::new() };
+        let mut arrivals = Vec::new();
+        for change in effects.edited().chain(effects.inheriting()) {
+            let others = change.others.iter().filter_map(|(name, _)| new.instances.get(name));
+            for (before, after) in change
+                .after
+                .iter()
+                .map(|it| (change.before.as_ref(), it))
+                .chain(others.map(|it| (Some(it), it)))
+            {
+                let had = before.map(|it| firewall_needs(cluster, it)).unwrap_or_default();
+                // A secondary that becomes the primary is checked again.
+                let takes_over =
+                    |node: &NodeName| *node == after.primary && before.is_some_and(|it| it.primary != *node);
+                for need in firewall_needs(new, after) {
+                    if (takes_over(&need.0) || !had.contains(&need)) && !arrivals.contains(&need) {
+                        arrivals.push(need);
+                    }
+                }
+            }
+        }
+        arrivals
     }
 
     /// Lists the nodes that become the primary of an instance in the built-in shared directory.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     edit::Edit,
+    firewall::GroupNames,
     locks::{LockName, Locks},
     model::{Cluster, Instance},
     names::NetworkName,
@@ -14,6 +15,7 @@ use crate::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{allocation, hooks, plan_parts},
         examples,
+        firewall::attachments,
     },
     tags::Tags,
 };
@@ -39,6 +41,8 @@ pub struct NetworkAdd {
     /// Turns on the NIC parameter `spoof_filter` for its NICs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub spoof_filter: bool,
+    #[serde(default, skip_serializing_if = "GroupNames::is_empty")]
+    pub security_groups: GroupNames,
 }
 
 /// Refuses a network that is invalid by itself, or has addresses that another one has.
@@ -96,10 +100,12 @@ impl Operation for NetworkAdd {
             groups: Default::default(),
             dns: self.dns.clone(),
             spoof_filter: self.spoof_filter,
+            security_groups: self.security_groups.clone(),
             tags: tags.map_err(|why| Refusal::invalid(format!("network {}: {why}", self.name)))?,
         };
         check_addresses(given.cluster, &network)?;
         check_gateways(given.cluster, &network)?;
+        attachments::check_network(given.cluster, &network.security_groups)?;
         Ok(network)
     }
 
@@ -116,6 +122,7 @@ impl Operation for NetworkAdd {
             name: examples::network_name("dmz"),
             dns: vec![IpAddr::from([203, 0, 113, 53])],
             spoof_filter: true,
+            security_groups: GroupNames::default(),
             subnet: examples::subnet("203.0.113.128/25"),
             gateway: Some(Ipv4Addr::from([203, 0, 113, 129])),
             subnet6: Some(Subnet6::parse("2001:db8:2::/64").expect("a range")),

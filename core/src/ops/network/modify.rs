@@ -1,4 +1,4 @@
-//! OP_NETWORK_MODIFY: changes a network's gateways, IPv6 subnet, MAC prefix, name servers, spoof filter or reserved addresses.
+//! OP_NETWORK_MODIFY: changes a network's gateways, IPv6 subnet, MAC prefix, name servers, filters or reserved addresses.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -11,6 +11,7 @@ use super::{
 use crate::{
     change::Change,
     edit::Edit,
+    firewall::GroupNames,
     locks::{LockName, Locks},
     model::Cluster,
     names::NetworkName,
@@ -19,6 +20,7 @@ use crate::{
         CheckInput, HookObject, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
         common::{allocation, hooks},
         examples,
+        firewall::attachments,
     },
 };
 
@@ -42,6 +44,9 @@ pub struct NetworkModify {
     pub dns: Option<Vec<IpAddr>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spoof_filter: Option<bool>,
+    /// Replaces its security groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub security_groups: Option<GroupNames>,
 }
 
 /// The network before and after.
@@ -63,6 +68,7 @@ impl NetworkModify {
             release,
             dns,
             spoof_filter,
+            security_groups,
         } = self;
         let lists = reserve.is_empty() && release.is_empty() && dns.is_none();
         gateway.is_none()
@@ -70,6 +76,7 @@ impl NetworkModify {
             && gateway6.is_none()
             && mac_prefix.is_none()
             && spoof_filter.is_none()
+            && security_groups.is_none()
             && lists
     }
 
@@ -130,7 +137,7 @@ impl Operation for NetworkModify {
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let before = allocation::network(given.cluster, &self.name)?.clone();
         if self.is_nothing() {
-            let words = "specify a gateway, an IPv6 subnet, a MAC prefix, name servers, a spoof filter or reserved addresses";
+            let words = "specify a gateway, an IPv6 subnet, a MAC prefix, name servers, a spoof filter, security groups or reserved addresses";
             return Err(Refusal::invalid(format!("nothing to change: {words}")));
         }
         self.check_reserved(&before)?;
@@ -141,12 +148,16 @@ impl Operation for NetworkModify {
             mac_prefix: Change::apply(&self.mac_prefix, &before.mac_prefix),
             dns: self.dns.as_ref().unwrap_or(&before.dns).clone(),
             spoof_filter: self.spoof_filter.unwrap_or(before.spoof_filter),
+            security_groups: self.security_groups.as_ref().unwrap_or(&before.security_groups).clone(),
             ..before.clone()
         };
         after.reserved.extend(&self.reserve);
         after.reserved.retain(|ip| !self.release.contains(ip));
         check_addresses(given.cluster, &after)?;
         check_instances(given.cluster, &after)?;
+        if let Some(groups) = &self.security_groups {
+            attachments::check_network(given.cluster, groups)?;
+        }
         if after.gateway != before.gateway || after.gateway6 != before.gateway6 {
             check_gateways(given.cluster, &after)?;
         }
@@ -162,6 +173,9 @@ impl Operation for NetworkModify {
         if checked.before.spoof_filter != checked.after.spoof_filter {
             plan.warnings.extend(spoof_filter::network_warnings(given.cluster, &checked.after));
         }
+        if checked.before.security_groups != checked.after.security_groups {
+            plan.warnings.extend(spoof_filter::group_warning(given.cluster, &checked.after));
+        }
         plan.edit(Edit::NetworkPut { network: Box::new(checked.after.clone()) })
     }
 
@@ -176,6 +190,7 @@ impl Operation for NetworkModify {
             release: vec![Ipv4Addr::from([198, 51, 100, 2])],
             dns: Some(vec![IpAddr::from([198, 51, 100, 53])]),
             spoof_filter: Some(true),
+            security_groups: Some(GroupNames::from_iter([examples::label("ssh")])),
         };
         let range = NetworkModify {
             gateway: Some(Change::Clear),
@@ -186,7 +201,9 @@ impl Operation for NetworkModify {
             release: Vec::new(),
             ..gateway.clone()
         };
-        [gateway, range].map(|op| (examples::networked(), examples::context(), op)).into()
+        [gateway, range]
+            .map(|op| (examples::with_firewall(examples::networked()), examples::context(), op))
+            .into()
     }
 }
 
@@ -207,6 +224,7 @@ mod tests {
                 release: Vec::new(),
                 dns: None,
                 spoof_filter: None,
+                security_groups: None,
                 ..op
             };
             change(&mut op);

@@ -30,10 +30,10 @@ fn connected_params(cluster: &Cluster, instance: &Instance, nic: &Nic) -> NicPar
 pub(crate) fn confine(cluster: &Cluster, draft: &Instance, nic: &mut Nic) {
     let committed = || cluster.instances.get(&draft.name).into_iter().flat_map(|it| &it.nics);
     let filter = match committed().find(|old| (old.id, old.network) == (nic.id, nic.network)) {
-        Some(old) => old.params.filter_only(),
+        Some(old) => old.params.spoof_filter_only(),
         None => Overrides::filter_if(committed().chain(&draft.nics).chain([&*nic]).any(has_own_filter)),
     };
-    nic.params = nic.params.without(NicParams::is_of_filter).under(&filter);
+    nic.params = nic.params.without(NicParams::is_of_spoof_filter).under(&filter);
 }
 
 /// Lists the addresses that a network's NICs are allowed besides their own. A prefix that spans a whole subnet only
@@ -141,4 +141,21 @@ pub(super) fn network_warnings(cluster: &Cluster, network: &Network) -> Vec<Stri
         warnings.push(format!("the spoof filter drops the IPv4 traffic of {nics} without an IP address: see gnt-network info {name}"));
     }
     warnings
+}
+
+/// Warns of the NICs that a network's security groups cut off, because they imply the filter.
+pub(super) fn group_warning(cluster: &Cluster, network: &Network) -> Option<String> {
+    let mut cut_off = 0;
+    for instance in cluster.instances_in(network.uuid) {
+        let project = cluster.project_name(instance.project);
+        if network.security_groups.iter().any(|name| name.is_usable_in(project)) {
+            let nics = instance.nics.iter().filter(|nic| nic.network == Some(network.uuid));
+            cut_off +=
+                nics.filter(|nic| nic.ip.is_none() && nic.params.get("allowed_addresses").is_none()).count();
+        }
+    }
+    (cut_off > 0).then(|| {
+        let (nics, name) = (counted(cut_off, "NIC"), &network.name);
+        format!("security groups drop the IPv4 traffic of {nics} without an IP address: see gnt-network info {name}")
+    })
 }

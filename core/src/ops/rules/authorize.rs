@@ -89,6 +89,12 @@ impl Op {
     /// Returns the project in which the caller may do it, or `None` if it does not concern exactly one.
     fn authorize_team(&mut self, cluster: &Cluster, who: &Principal) -> Result<Option<ProjectRef>, Denial> {
         self.check_confined_fields()?;
+        if let Some(group) = self.security_group() {
+            let Some(owner) = group.project() else { return Ok(None) };
+            let project = cluster.visible_project(&who.rights, &owner).map_err(Denial::Unknown)?;
+            who.require(Need::Project(project.uuid, Operator), &self.title())?;
+            return Ok(Some(project.to_ref()));
+        }
         let reduced = (who.rights.is_confined() && !self.names_only_own(cluster, who)).then(|| {
             let projects = BTreeSet::from_iter(who.rights.projects.keys().copied());
             let exports = self.reads_backups().then(|| cluster.exports_in(&projects));

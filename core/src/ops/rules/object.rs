@@ -2,7 +2,7 @@
 
 use crate::{
     model::{Cluster, Instance},
-    names::InstanceName,
+    names::{InstanceName, SecurityGroupName},
     ops::{BackupDrill, BackupUpload, ObjectKind, Op, Operation, Refusal, Row, TagsDel, TagsSet},
     refusal::Cause,
     tags::TagObject,
@@ -43,9 +43,20 @@ impl Op {
         }
     }
 
+    /// Returns its target, if that is a security group.
+    pub(super) fn security_group(&self) -> Option<SecurityGroupName> {
+        if self.row().object != ObjectKind::SecurityGroup {
+            return None;
+        }
+        SecurityGroupName::parse(&self.target()).ok()
+    }
+
     /// Returns the name in its description, if it applies one.
     pub fn described_name(&self) -> Option<&str> {
         if let Op::NetworkApply(op) = self {
+            return Some(op.name.as_str());
+        }
+        if let Op::SecurityGroupApply(op) = self {
             return Some(op.name.as_str());
         }
         if let Op::InstanceApply(op) = self { Some(op.name.as_str()) } else { None }

@@ -6,7 +6,7 @@ use crate::{
     ops::{
         BackupRemove, BackupVerify, CheckInput, DisksActivate, DisksDeactivate, InstanceRemove,
         InstanceShutdown, InstanceStart, JobEffects, ObjectKind, Op, Operation, Plan, Properties, Refusal,
-        Row, SnapshotRemove, common::protection,
+        Row, SnapshotRemove, common::protection, firewall::attachments,
     },
 };
 
@@ -43,6 +43,7 @@ impl Subject {
             super::unconfirmed::check(plan, cluster, before)?;
         }
         crate::ops::os::iso::add_fetches(plan, cluster);
+        attachments::add_update(plan, effects);
         Ok(())
     }
 
@@ -56,9 +57,11 @@ impl Subject {
         let mut warnings = instance_policy::check(given, effects, self.properties.waives_policy)?;
         protection::check(given.cluster, effects)?;
         if !self.properties.adopts_state {
+            attachments::check(given.cluster, effects)?;
             project_rules::check(given, effects)?;
         }
         warnings.extend(project_rules::quota_warnings(given.cluster, effects));
+        warnings.extend(attachments::warnings(given.cluster, plan, effects));
         if self.row.object == ObjectKind::Instance {
             self.check_disks(given.cluster, plan)?;
         }

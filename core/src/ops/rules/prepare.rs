@@ -170,7 +170,11 @@ fn hooks<O: Operation>(
 fn node_facts(object: ObjectKind, given: CheckInput<'_>) -> Env {
     match object {
         ObjectKind::Node => facts_env(given.context.node_facts.as_ref()),
-        ObjectKind::Instance | ObjectKind::Cluster | ObjectKind::Group | ObjectKind::Network => Env::new(),
+        ObjectKind::Instance
+        | ObjectKind::Cluster
+        | ObjectKind::Group
+        | ObjectKind::Network
+        | ObjectKind::SecurityGroup => Env::new(),
     }
 }
 

@@ -106,6 +106,9 @@ impl Op {
                 (instance, _) => cluster.project(instance.map_or(DEFAULT_PROJECT, |it| it.project)),
             };
         }
+        if let Some(group) = self.security_group() {
+            return cluster.project_named(&group.project()?).ok();
+        }
         if let Op::OsAdd(OsAdd { project, .. }) | Op::OsRemove(OsRemove { project, .. }) = self {
             return cluster.project_named(project.as_ref()?).ok();
         }
@@ -138,6 +141,7 @@ pub(crate) fn check(given: CheckInput<'_>, effects: &JobEffects) -> Result<(), R
         if given.context.is_confined {
             project_move::check_nics(cluster, before, after)?;
             crate::ops::network::spoof_filter::check_confined(cluster, before, after)?;
+            crate::ops::firewall::attachments::check_confined(cluster, before, after, is_copy)?;
             check_devices(cluster, before, after)?;
             if let Some(before) = before {
                 admin_settings::check(before, after)?;

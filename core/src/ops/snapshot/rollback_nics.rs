@@ -2,6 +2,7 @@
 
 use super::{common, rollback::SnapshotRollback};
 use crate::{
+    firewall::GroupNames,
     locks::{LockName, Locks},
     model::{Cluster, ExportedNic, Instance, Nic, Snapshot},
     ops::{
@@ -82,12 +83,35 @@ pub(super) fn restore(
                 nic.ip = None;
             }
         }
-        let ExportedNic { name, slot, mac, ip, params, network: _ } = nic;
+        let ExportedNic { name, slot, mac, ip, params, network: _, inherited_groups: _ } = nic;
         nics.push(Nic { id: *id, name, slot, mac, ip, network: network.map(|it| it.uuid), params });
     }
     if given.context.is_confined {
         nics.iter_mut().for_each(|nic| spoof_filter::confine(cluster, instance, nic));
     }
+    warnings.extend(keep_groups(cluster, instance, &mut nics));
     instance.nics = nics;
     Ok(warnings)
+}
+
+/// Leaves each NIC that stays its present security groups, so that no rollback reopens a port. Returns warnings.
+fn keep_groups(cluster: &Cluster, instance: &Instance, nics: &mut [Nic]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (index, nic) in nics.iter_mut().enumerate() {
+        let Some(present) = instance.nics.iter().find(|it| it.id == nic.id) else { continue };
+        let (groups, saved) = (present.own_groups(), nic.own_groups());
+        if groups != saved {
+            warnings.push(format!(
+                "NIC {index} keeps security_groups={groups}, and the snapshot has security_groups={saved}"
+            ));
+            nic.params = nic.params.with_groups(&groups);
+        }
+    }
+    let all =
+        |nics: &[Nic]| GroupNames::from_iter(nics.iter().flat_map(|nic| cluster.groups_of(instance, nic).0));
+    let lost = all(&instance.nics).without(&all(nics));
+    if !lost.is_empty() {
+        warnings.push(format!("the NICs of the snapshot do not have the security groups {lost}"));
+    }
+    warnings
 }

@@ -69,7 +69,7 @@ fn check(op_id: &str, index: usize, expected: &Expected) {
     match row.object {
         ObjectKind::Instance => names.extend(INSTANCE.split(' ')),
         ObjectKind::Node => names.extend(NODE.split(' ')),
-        ObjectKind::Cluster | ObjectKind::Group | ObjectKind::Network => {}
+        ObjectKind::Cluster | ObjectKind::Group | ObjectKind::Network | ObjectKind::SecurityGroup => {}
     }
     for variable in expected.variables.split(';').filter(|variable| !variable.is_empty()) {
         match variable.split_once('=') {

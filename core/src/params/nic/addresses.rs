@@ -32,7 +32,8 @@ impl IpPrefix {
         IpPrefix { first, length: if first.is_ipv4() { 32 } else { 128 } }
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    /// Parses an address, or a prefix without host bits.
+    pub fn parse(text: &str) -> Option<Self> {
         let Some((first, length)) = text.split_once('/') else {
             return text.parse::<IpAddr>().ok().map(Self::host);
         };

@@ -14,6 +14,7 @@ use muster_core::{
     disk_template::DiskTemplate,
     edit::ConfigPart,
     facts::{NodeFacts, facts_env},
+    firewall::TapModes,
     hooks::Env,
     model::Cluster,
     names::NodeName,
@@ -22,7 +23,10 @@ use muster_core::{
     storage::PoolName,
 };
 use muster_host::{lock, tasks};
-use muster_proto::{convert::host, v1};
+use muster_proto::{
+    convert::{firewall::lacking_modes, host},
+    v1,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::Notify;
@@ -58,6 +62,7 @@ impl StoredFacts {
             facts: self.facts.clone(),
             disk_mib: self.disk_mib,
             lacks_shared_storage: self.lacks_shared_storage,
+            lacks_firewall: TapModes::default(),
             pools: BTreeMap::new(),
             cpu: None,
         }
@@ -91,12 +96,21 @@ impl State {
         let host = Host {
             pools: self.hosts.get(&name).map(|known| known.pools.clone()).unwrap_or_default(),
             cpu: self.hosts.get(&name).and_then(|known| known.cpu.clone()),
+            lacks_firewall: self.hosts.get(&name).map(|known| known.lacks_firewall).unwrap_or_default(),
             ..kept.host()
         };
         if self.hosts.get(&name).is_none_or(|known| **known != host) {
             self.hosts.insert(name.clone(), Arc::new(host));
         }
         self.kept.insert(name, kept);
+    }
+
+    fn keep_firewall(&mut self, name: &NodeName, lacks_firewall: TapModes) {
+        if let Some(known) = self.hosts.get(name)
+            && known.lacks_firewall != lacks_firewall
+        {
+            self.hosts.insert(name.clone(), Arc::new(Host { lacks_firewall, ..Host::clone(known) }));
+        }
     }
 
     /// Notes a node's CPU. A daemon that has just started reports none, which leaves the last one in place.
@@ -204,6 +218,7 @@ impl HostFactsStore {
     pub fn told(&self, name: &NodeName, node: Uuid, said: &v1::NodeState, now_ms: u64) {
         self.told_facts(name, node, said, now_ms);
         self.state().keep_cpu(name, &said.cpu);
+        self.state().keep_firewall(name, lacking_modes(said));
     }
 
     /// Returns the best `cpu_type` that is the same on a group's online nodes, if each has reported its CPU.

@@ -1,6 +1,7 @@
 //! Enrolment of hosts, their facts, and what the master keeps on them: the hook set, images and the master address.
 
 pub mod enrol;
+pub(crate) mod firewalls;
 pub(super) mod first_address;
 pub(crate) mod hookset;
 pub mod host_facts;

@@ -24,7 +24,7 @@ use super::{admission, allocator, master_calls};
 use crate::{
     driver::{hook_progress::HookUpdate, view::Progress},
     leader::{cluster_handle::ClusterHandle, events::event_hooks, offsite, state::LeaderState},
-    nodes::{OnHookUpdate, OnProgress, RunHooks},
+    nodes::{CallError, OnHookUpdate, OnProgress, RunHooks},
 };
 
 /// The longest text of a node that is shown with a step.
@@ -245,7 +245,7 @@ async fn execute(term: Arc<LeaderState>, own_calls: Arc<OwnCalls>, id: CallId, m
     };
     let answer: CallAnswer = match call {
         Call::Node(node, call) => {
-            let answer = execute_on(handle, &node, &id, &call, &progress).await;
+            let answer = execute_on(&term, &node, &id, &call, &progress).await;
             if call.describe().changes_guest() {
                 // Whoever is told of the job's end sees its effect in the next list.
                 handle.nodes.refresh_live(&nodes_to_refresh(handle, &id).unwrap_or_else(|| vec![node])).await;
@@ -274,12 +274,13 @@ fn nodes_to_refresh(handle: &ClusterHandle, id: &CallId) -> Option<Vec<NodeName>
 }
 
 async fn execute_on(
-    handle: &ClusterHandle,
+    term: &LeaderState,
     node: &NodeName,
     id: &CallId,
     call: &NodeCall,
     progress: &OnProgress,
 ) -> CallAnswer {
+    let handle = &term.handle;
     if let Err(why) = crate::leader::guests::stray_guests::check_start(handle, node, call).await {
         return CallAnswer::Failed(why);
     }
@@ -287,7 +288,13 @@ async fn execute_on(
     let patience = if id.is_undo() { UNDO_PATIENCE } else { Duration::ZERO };
     let began = Instant::now();
     loop {
-        let answer = handle.nodes.execute(node, &wire, id.job, call, Some(progress)).await;
+        let answer = match term.firewalls.prepare(handle, node, call).await {
+            Ok(()) => handle.nodes.execute(node, &wire, id.job, call, Some(progress)).await,
+            Err(CallError::NotReached(why)) => CallAnswer::NotReached(why),
+            Err(error) => {
+                CallAnswer::Failed(format!("the node cannot enforce the guest's security groups: {error}"))
+            }
+        };
         if !matches!(answer, CallAnswer::NotReached(_)) || began.elapsed() + UNDO_PAUSE > patience {
             return answer;
         }

@@ -47,6 +47,7 @@ pub(crate) async fn run(term: &LeaderState, job: u64, call: MasterCall, progress
             images::fetch(&term.handle, &term.image_fetches, job, &image, &node, progress).await
         }
         MasterCall::ImageDelete { image } => images::delete(&term.handle, image.uuid).await,
+        MasterCall::Firewall(call) => term.firewalls.run_call(&term.handle, call).await,
         MasterCall::CaCreate { cluster } => {
             term.authority.create(cluster, wall_clock_ms()).await.map(|()| Output::default()).map_err(words)
         }

@@ -62,6 +62,7 @@ pub(super) fn cluster(serial: u64, nodes: Vec<Node>) -> Cluster {
         roll: None,
         pools: Default::default(),
         backup_schedules: Default::default(),
+        security_groups: Default::default(),
         offsite: Default::default(),
         transition: None,
         unconfirmed: Default::default(),

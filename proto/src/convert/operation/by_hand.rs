@@ -379,6 +379,7 @@ impl Message for NetworkModify {
             release,
             dns,
             spoof_filter,
+            security_groups,
         } = wire;
         Ok(NetworkModify {
             name: Field::read("name", name)?,
@@ -389,6 +390,7 @@ impl Message for NetworkModify {
             reserve: Field::read("reserve", reserve)?,
             release: Field::read("release", release)?,
             dns: read_list("dns", dns)?,
+            security_groups: Field::read("security_groups", security_groups.map(|list| list.items))?,
             spoof_filter,
         })
     }
@@ -403,6 +405,7 @@ impl Message for NetworkModify {
             release,
             dns,
             spoof_filter,
+            security_groups,
         } = self;
         v1::NetworkModify {
             name: name.write(),
@@ -413,6 +416,7 @@ impl Message for NetworkModify {
             reserve: reserve.write(),
             release: release.write(),
             dns: write_list(dns),
+            security_groups: security_groups.write().map(|items| v1::TextList { items }),
             spoof_filter,
         }
     }

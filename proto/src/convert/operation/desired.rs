@@ -8,7 +8,7 @@ use muster_core::{
     networks::Connection,
     notes::Notes,
     ops::{
-        InstanceApply, NetworkApply, NetworkConnect, Op,
+        InstanceApply, NetworkApply, NetworkConnect, Op, SecurityGroupApply,
         desired::{
             Action, ChangePlan, ExpectedChanges, InstanceDescription, NetworkDescription, PlannedStep,
             exact_size,
@@ -234,6 +234,7 @@ impl Message for NetworkApply {
             mac_prefix: Field::read("mac_prefix", wire.mac_prefix)?,
             dns: read_list("dns", wire.dns)?,
             spoof_filter: wire.spoof_filter,
+            security_groups: Field::read("security_groups", wire.security_groups.map(|list| list.items))?,
             reserved: read_list("reserved", wire.reserved)?,
             tags: Field::read("tags", wire.tags.map(|list| list.items))?,
             connections: wire.connections.map(|list| read_connections(name.as_str(), list)).transpose()?,
@@ -274,11 +275,36 @@ pub fn network_description(name: &NetworkName, described: NetworkDescription) ->
         mac_prefix: described.mac_prefix.write(),
         dns: write_list(described.dns),
         spoof_filter: described.spoof_filter,
+        security_groups: described.security_groups.write().map(|items| v1::TextList { items }),
         reserved: write_list(described.reserved),
         tags: described.tags.write().map(|items| v1::TextList { items }),
         connections: described
             .connections
             .map(|all| v1::DeviceList { items: all.into_iter().map(connection).collect() }),
+    }
+}
+
+impl Message for SecurityGroupApply {
+    type Wire = v1::SecurityGroupApply;
+    fn read(
+        v1::SecurityGroupApply { description, absent, expected_changes }: Self::Wire,
+    ) -> Result<Self, WireError> {
+        let wire = description.ok_or(WireError::Missing { field: "description" })?;
+        Ok(SecurityGroupApply {
+            name: Field::read("name", wire.name)?,
+            rules: read_list("rules", wire.rules)?,
+            absent,
+            expected_changes: expected_changes.map(read_expected).transpose()?,
+        })
+    }
+    fn write(self) -> v1::SecurityGroupApply {
+        let description =
+            v1::SecurityGroupDescription { name: self.name.into(), rules: write_list(self.rules) };
+        v1::SecurityGroupApply {
+            description: Some(description),
+            absent: self.absent,
+            expected_changes: self.expected_changes.map(write_expected),
+        }
     }
 }
 
@@ -288,6 +314,7 @@ pub fn change(wire: Option<v1::plan_change_request::Change>) -> Result<Op, WireE
     Ok(match wire.ok_or(WireError::Missing { field: "change" })? {
         Change::Instance(wire) => InstanceApply::read(wire)?.into(),
         Change::Network(wire) => NetworkApply::read(wire)?.into(),
+        Change::SecurityGroup(wire) => SecurityGroupApply::read(wire)?.into(),
     })
 }
 
@@ -299,6 +326,8 @@ pub fn plan(mut op: Op, plan: ChangePlan) -> v1::ChangePlan {
     if let Op::InstanceApply(apply) = &mut op {
         // The job compares again, and must not remove a disk that was added after a harmless plan.
         apply.allow_data_loss &= destroys_data;
+        apply.expected_changes = expected;
+    } else if let Op::SecurityGroupApply(apply) = &mut op {
         apply.expected_changes = expected;
     } else if let Op::NetworkApply(apply) = &mut op {
         apply.expected_changes = expected;

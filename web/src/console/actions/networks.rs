@@ -19,6 +19,9 @@ const DNS: Field = optional("dns", "Name servers", "Separated by spaces", Kind::
 const SUBNET6: Field = optional("subnet6", "IPv6 subnet", "", Kind::Text);
 const GATEWAY6: Field = optional("gateway6", "IPv6 gateway", "", Kind::Text);
 const RESERVE: Field = optional("reserve", "Addresses to reserve", "No instance gets these", Kind::Text);
+const GROUPS: Field =
+    optional("security_groups", "Security groups", "For all its NICs; separated by spaces", Kind::Text);
+
 const FILTER_HINT: &str = "Guests can send only from their own addresses";
 
 pub(crate) const ADD: Action = Action {
@@ -37,6 +40,7 @@ pub(crate) const ADD: Action = Action {
         GATEWAY6,
         RESERVE,
         optional("spoof_filter", "Spoof filter", FILTER_HINT, Kind::Switch),
+        GROUPS,
     ],
     operation: |_, form| {
         Ok(Operation::NetworkAdd(v1::NetworkAdd {
@@ -47,6 +51,7 @@ pub(crate) const ADD: Action = Action {
             gateway6: form.text("gateway6"),
             dns: form.words("dns"),
             spoof_filter: form.switch("spoof_filter"),
+            security_groups: form.words(GROUPS.name),
             reserved: form.words("reserve"),
             ..Default::default()
         }))
@@ -73,9 +78,13 @@ pub(crate) const MODIFY: Action = Action {
             FILTER_HINT,
             Kind::Choice(&[("", "unchanged"), ("on", "on"), ("off", "off")]),
         ),
+        GROUPS,
     ],
     operation: |name, form| {
-        let items = if form.value("dns") == "none" { Vec::new() } else { form.words("dns") };
+        let list = |field| {
+            let items = if form.value(field) == "none" { Vec::new() } else { form.words(field) };
+            form.switch(field).then_some(v1::TextList { items })
+        };
         let parse = |text: String| {
             bool::parse(&text)
                 .ok_or_else(|| Refusal::bad(format!("the spoof filter is on or off, not {text:?}")))
@@ -86,7 +95,8 @@ pub(crate) const MODIFY: Action = Action {
             gateway: form.text("gateway"),
             subnet6: form.text("subnet6"),
             gateway6: form.text("gateway6"),
-            dns: form.switch("dns").then_some(v1::TextList { items }),
+            dns: list("dns"),
+            security_groups: list(GROUPS.name),
             spoof_filter,
             reserve: form.words("reserve"),
             release: form.words("release"),

@@ -67,6 +67,8 @@ fn by_code(code: VerifyCode) -> Fix {
         | Code::NodeCopy
         | Code::NodeEpoch
         | Code::NodeFilter
+        | Code::InstanceFirewall
+        | Code::NodeFirewall
         | Code::NodeHookBacklog
         | Code::NodeHookSet
         | Code::NodeHypervisor

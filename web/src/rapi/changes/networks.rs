@@ -23,6 +23,7 @@ pub(super) fn add(params: &mut Params) -> Result<Operation, Refusal> {
         tags: params.texts("tags")?.unwrap_or_default(),
         dns: Vec::new(),
         spoof_filter: false,
+        security_groups: Vec::new(),
     }))
 }
 
@@ -69,5 +70,6 @@ pub(super) fn modify(name: &str, params: &mut Params) -> Result<Operation, Refus
         release: params.texts("remove_reserved_ips")?.unwrap_or_default(),
         dns: None,
         spoof_filter: None,
+        security_groups: None,
     }))
 }

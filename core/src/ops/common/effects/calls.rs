@@ -261,7 +261,8 @@ fn of_master<'a>(call: &'a Call, inner: &'a MasterCall) -> Option<Action<'a>> {
         | MasterCall::HandOver { .. }
         | MasterCall::CandidateAdd { .. }
         | MasterCall::CandidateRemove { .. } => Action::Other(EffectKind::ChangeCluster, call),
-        MasterCall::ImageFetch { .. }
+        MasterCall::Firewall(_)
+        | MasterCall::ImageFetch { .. }
         | MasterCall::Offsite(OffsiteCall::SendConfiguration { .. } | OffsiteCall::RunDrillScripts { .. }) => {
             Action::Support(call)
         }

@@ -232,7 +232,12 @@ impl Tracer<'_> {
         let verb = if kind == EffectKind::SendOffsite { "send" } else { "copy" };
         let text = format!("{verb} {} to {}", source.text(), destination.text());
         let instance = self.owner(&destination).or_else(|| self.owner(&source));
-        self.add(JobEffect { kind, instance, source: Some(source), destination: Some(destination), text });
+        self.add(JobEffect {
+            instance,
+            source: Some(source),
+            destination: Some(destination),
+            ..JobEffect::new(kind, text)
+        });
     }
 
     fn destroy(&mut self, data: DataLocation) {

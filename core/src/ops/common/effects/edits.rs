@@ -62,6 +62,8 @@ fn classify(cluster: &Cluster, plan: &Plan, edit: &Edit) -> Option<(EffectKind, 
         | Edit::BackupsDeleted { .. }
         | Edit::CleanupPut { .. }
         | Edit::CleanupRemove { .. }
+        | Edit::SecurityGroupPut { .. }
+        | Edit::SecurityGroupRemove { .. }
         | Edit::TagsChange { object: Tagged::Instance(_), .. } => return None,
         // Without a call, these record a backup that was found or is gone.
         Edit::ExportPut { export } if export.path.is_empty() => return None,

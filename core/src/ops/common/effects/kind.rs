@@ -17,11 +17,12 @@ pub enum EffectKind {
     CopyData,
     SendOffsite,
     ChangeAccess,
+    ChangeFirewall,
     ChangeCluster,
 }
 
 impl EffectKind {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Create,
         Self::Remove,
         Self::Rename,
@@ -33,6 +34,7 @@ impl EffectKind {
         Self::CopyData,
         Self::SendOffsite,
         Self::ChangeAccess,
+        Self::ChangeFirewall,
         Self::ChangeCluster,
     ];
 
@@ -50,6 +52,7 @@ impl EffectKind {
             Self::CopyData => "effect-copy-data",
             Self::SendOffsite => "effect-send-offsite",
             Self::ChangeAccess => "effect-change-access",
+            Self::ChangeFirewall => "effect-change-firewall",
             Self::ChangeCluster => "effect-change-cluster",
         }
     }
@@ -77,6 +80,7 @@ impl EffectKind {
             Self::CopyData => "copies the data of a disk or a snapshot or a backup",
             Self::SendOffsite => "sends data out of the cluster or sets up a destination for it",
             Self::ChangeAccess => "changes who may do what",
+            Self::ChangeFirewall => "changes a security group or its members",
             Self::ChangeCluster => "changes any other part of the cluster",
         }
     }

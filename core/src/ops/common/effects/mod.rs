@@ -9,6 +9,7 @@
 mod calls;
 mod data;
 mod edits;
+mod firewall;
 mod guests;
 mod inherited;
 mod instances;
@@ -27,7 +28,7 @@ pub use self::{
     location::{DataKind, DataLocation},
     summary::EffectSummary,
 };
-use crate::{model::Cluster, ops::Plan};
+use crate::{firewall::Rule, model::Cluster, ops::Plan};
 
 /// One thing that a job does.
 #[derive(Debug, Clone, PartialEq)]
@@ -38,13 +39,15 @@ pub struct JobEffect {
     /// The data that is copied, sent or destroyed.
     pub source: Option<DataLocation>,
     pub destination: Option<DataLocation>,
+    /// The firewall rules that begin to apply.
+    pub opens: BTreeSet<Rule>,
     /// An imperative phrase for people, such as `rename web1 to web2`.
     pub text: String,
 }
 
 impl JobEffect {
     pub fn new(kind: EffectKind, text: String) -> Self {
-        JobEffect { kind, instance: None, source: None, destination: None, text }
+        JobEffect { kind, instance: None, source: None, destination: None, opens: BTreeSet::new(), text }
     }
 
     fn on(instance: &Arc<InstanceChange>, kind: EffectKind, text: String) -> Self {
@@ -88,6 +91,11 @@ impl JobEffects {
         list.extend(data::effects(cluster, plan, &involved, &actions, &list));
         list.extend(guests::effects(&involved, &actions, &list));
         list.extend(edits::effects(cluster, plan));
+        // The effects on guests must not depend on these.
+        for change in involved.edited().chain(&inheriting) {
+            list.extend(firewall::on_instance(cluster, last, change));
+        }
+        list.extend(plan.edits.iter().filter_map(|edit| firewall::of_edit(cluster, edit)));
         list.extend(calls::cluster_effects(&actions, &list));
         list.sort_by_key(|effect| effect.kind);
         let edited = involved.edited().cloned().collect();

@@ -168,6 +168,7 @@ impl CloneSource {
             let nic = &mut draft.instance.nics[index];
             (nic.name, nic.slot, nic.params) = (saved.name.clone(), saved.slot, saved.params.clone());
             draft.set_nic(index, &settings)?;
+            draft.warn_of_lost_groups(index, saved);
         }
         if draft.instance.cloud_init.is_none() && !draft.instance.os.is_none() {
             let (name, source) = (&op.name, &self.instance);

@@ -296,6 +296,7 @@ impl Translation<'_> {
             ip: instance.optional(&key("ip"), "an IP address", parsed::<IpAddr>)?.map(|ip| ip.to_canonical()),
             network,
             params: self.accept(params::translate(&pairs), &requested.params, &format!("--net {index}:")),
+            inherited_groups: Default::default(),
         })
     }
 

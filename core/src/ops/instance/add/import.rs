@@ -513,6 +513,7 @@ pub(crate) fn restore_nics(
             )),
             None => why,
         })?;
+        draft.warn_of_lost_groups(index, nic);
         let Some(ip) = ip else { continue };
         let network = draft.cluster.network_of(&draft.instance.nics[index]);
         match allocation::check_address(draft.cluster, network, ip, &draft.instance)

@@ -1,7 +1,10 @@
 //! The steps of a live migration. Each disk is shared with the target, or mirrored to it: to its replica, or to a new volume.
 
 use crate::{
-    calls::{Call, MigrationCall, MigrationLimits, MirrorCall, NodeCall, Standby, Sync, VolumeCall},
+    calls::{
+        Call, FirewallCall, MasterCall, MigrationCall, MigrationLimits, MirrorCall, NodeCall, Standby, Sync,
+        VolumeCall,
+    },
     edit::Edit,
     model::{Cluster, CopyState, Instance},
     names::NodeName,
@@ -64,6 +67,7 @@ pub(super) fn plan(
     plan = plan_source(plan, cluster, before, after)
         .step(on(target, receive), plan_parts::guest_stop(after, 0))
         .step(on(source, send), on(source, MigrationCall::Cancel { instance, name: name.clone() }));
+    plan = copy_connections(cluster, before, target).into_iter().fold(plan, Plan::harmless);
     // The mirrors have ended; the volumes are the new guest's now.
     plan = mirroring::release(&mirrored).into_iter().fold(plan, Plan::harmless);
     plan = plan.last(on(source, MigrationCall::Finish { instance, name }));
@@ -78,6 +82,17 @@ pub(super) fn plan(
     }
     let old = volumes::moved(before, after).into_iter().map(|(old, _)| volumes::remove(source, &old.volume));
     old.fold(plan.edit(Edit::InstancePut { instance: Box::new(after.clone()) }), Plan::cleanup)
+}
+
+/// Returns the call that keeps the target's firewall from dropping the replies of open connections.
+fn copy_connections(cluster: &Cluster, instance: &Instance, target: &NodeName) -> Option<Call> {
+    let filtered = instance.nics.iter().filter(|nic| !cluster.enforced_groups(instance, nic).is_empty());
+    let nics = Vec::from_iter(filtered.map(|nic| nic.id));
+    if nics.is_empty() {
+        return None;
+    }
+    let (name, from, to) = (instance.name.clone(), instance.primary.clone(), target.clone());
+    Some(Call::Master(MasterCall::Firewall(FirewallCall::CopyConnections { name, nics, from, to })))
 }
 
 /// Asks for the machine that the guest runs on, because the configured one might not take its state. The servers of its

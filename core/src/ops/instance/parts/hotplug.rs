@@ -148,14 +148,16 @@ impl Changes {
         for (index, nic) in after.nics.iter().enumerate().filter(|(_, nic)| applies(before, nic.id)) {
             let Some(new) = spec(after, nic.id) else { continue };
             // The guest may still lack a filter that the NIC has inherited since its start.
-            let sets_filter = before
-                .nics
-                .iter()
-                .any(|old| old.id == nic.id && old.params.filter_only() != nic.params.filter_only());
-            // The guest does not see the name.
-            if sets_filter
-                || spec(before, nic.id).is_none_or(|old| NicSpec { name: new.name.clone(), ..old } != new)
-            {
+            let sets_filter = before.nics.iter().any(|old| {
+                old.id == nic.id && old.params.spoof_filter_only() != nic.params.spoof_filter_only()
+            });
+            // The guest does not see the name, and the node gets the security groups with its policy.
+            let differs = |mut old: NicSpec| {
+                old.name.clone_from(&new.name);
+                old.params.security_groups.clone_from(&new.params.security_groups);
+                old != new
+            };
+            if sets_filter || spec(before, nic.id).is_none_or(differs) {
                 self.plugged.push(plug(index, new));
             }
         }

@@ -6,7 +6,7 @@ use super::draft::{self, Draft};
 use crate::{
     devices::{DeviceChange, Mac, MacRequest, NICS_MAX, NicSettings},
     locks::{LockName, Locks},
-    model::Nic,
+    model::{ExportedNic, Nic},
     names::NetworkName,
     networks::Network,
     ops::{
@@ -106,6 +106,18 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// Warns if the copy of a NIC lacks a security group that its source had.
+    pub(crate) fn warn_of_lost_groups(&mut self, index: usize, saved: &ExportedNic) {
+        let lost = saved
+            .inherited_groups
+            .without(&self.cluster.groups_of(&self.instance, &self.instance.nics[index]));
+        if !lost.is_empty() {
+            self.warn(format!(
+                "NIC {index} does not get the security groups {lost}, which its source had from its network"
+            ));
+        }
+    }
+
     /// Applies settings to a NIC. A refusal names the NIC if there are several.
     pub(crate) fn set_nic(&mut self, index: usize, settings: &NicSettings) -> Result<(), Refusal> {
         self.instance.nics[index] = self.changed_nic(index, settings).map_err(|why| {
@@ -180,8 +192,9 @@ impl<'a> Draft<'a> {
             let committed =
                 self.cluster.instances.get(&self.instance.name).into_iter().flat_map(|it| &it.nics);
             let is_kept = committed.filter(|nic| nic.network.is_none()).any(|nic| nic.id == before.id);
-            let own = match self.context.is_confined && !(is_kept && settings.params.is_empty()) {
-                true => &Overrides::from_pairs(CONFINED_NIC)?,
+            let keeps_link = is_kept && settings.params.iter().all(|(name, _)| name == "security_groups");
+            let own = match self.context.is_confined && !keeps_link {
+                true => &Overrides::from_pairs(CONFINED_NIC)?.with_groups(&before.own_groups()),
                 false => &before.params,
             };
             return settings.params.apply(&self.cluster.defaults.nic, own);

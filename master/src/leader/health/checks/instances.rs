@@ -38,6 +38,11 @@ pub(super) fn instance_findings(
             );
         }
         copy_findings(cluster, instance, running, findings);
+        let groups = instance.nics.iter().flat_map(|nic| cluster.groups_of(instance, nic).0);
+        let unknown = groups.filter(|name| !cluster.security_groups.contains_key(name));
+        if let Some(text) = listed("has security groups that do not exist, and so allow nothing", unknown) {
+            findings.error("instance", &instance.name, VerifyCode::InstanceFirewall, text);
+        }
         if let Some(text) = listed("violates the instance policy", cluster.policy_violations(instance)) {
             findings.warning("instance", &instance.name, VerifyCode::InstancePolicy, text);
         }

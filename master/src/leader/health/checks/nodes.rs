@@ -29,6 +29,9 @@ pub(super) fn node_findings(
     findings: &mut Findings,
 ) {
     let name = &node.name;
+    if let Some(problem) = term.firewalls.problem(&term.handle, name) {
+        findings.error("node", name, VerifyCode::NodeFirewall, problem);
+    }
     if let (Some(_), Some(why)) = (term.handle.nodes.newer_epoch(name), term.handle.nodes.not_reached(name)) {
         return findings.error("node", name, VerifyCode::NodeEpoch, why);
     }

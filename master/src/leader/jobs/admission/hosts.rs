@@ -3,7 +3,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use muster_core::{
-    disk_template::DiskTemplate, model::Cluster, names::NodeName, ops::Plan, refusal::Refusal,
+    disk_template::DiskTemplate, model::Cluster, names::NodeName, ops::Plan, params::NicMode,
+    refusal::Refusal,
 };
 use muster_proto::{convert::host::node_facts, transport::unmet, v1};
 use tonic::Status;
@@ -111,6 +112,33 @@ pub(super) async fn check_programs(
             fresh_state(&term.handle, cluster, node, patience).await.and_then(|state| state.host.clone());
         if let Some(lacking) = host.and_then(|host| need.lacking(cluster, &node_facts(host))) {
             return Err(unavailable(node, format!("{node} cannot run instances: it lacks {lacking}")));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the nodes which get a NIC with security groups can enforce them.
+pub(super) async fn check_firewalls(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    plans: &[&Plan],
+    patience: Patience,
+) -> Result<(), Status> {
+    let lacking = |state: &v1::NodeState, mode| match &state.firewall {
+        None => Some(format!("it runs Muster {}: upgrade it first", state.version)),
+        Some(firewall) if mode == NicMode::Bridged => firewall.lacks_bridged.clone(),
+        Some(firewall) => firewall.lacks_routed.clone(),
+    };
+    for (node, mode) in plans.iter().flat_map(|plan| plan.firewall_arrivals(cluster)) {
+        if handle.nodes.state(&node).is_some_and(|(state, _)| lacking(&state, mode).is_none()) {
+            continue;
+        }
+        let state = fresh_state(handle, cluster, &node, patience).await;
+        if let Some(why) = state.and_then(|state| lacking(&state, mode)) {
+            return Err(unavailable(
+                &node,
+                format!("{node} cannot enforce security groups on a {} NIC: {why}", mode.as_str()),
+            ));
         }
     }
     Ok(())

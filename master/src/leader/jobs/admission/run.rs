@@ -44,6 +44,7 @@ pub(crate) async fn admit(
     hosts::check_reachable(handle, &cluster, &plans, patience).await?;
     stray_guest::check(handle, &subject).await?;
     hosts::check_shared_dir(handle, &cluster, &plans, patience).await?;
+    hosts::check_firewalls(handle, &cluster, &plans, patience).await?;
     protocol::check(handle, &cluster, &plans, patience).await?;
     protocol::check_parameters(handle, &cluster, &plans, patience).await?;
     restarts::check(handle, &subject).await?;
