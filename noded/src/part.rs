@@ -23,9 +23,9 @@ use crate::{
     },
     images::{self, ImageGrpc},
     load::HostSample,
-    network::{configure_site_script, filter},
+    network::{configure_site_script, filter, firewall},
     node::Node,
-    service::{HostShutdownGrpc, NodeGrpc, TransferGrpc},
+    service::{FirewallGrpc, HostShutdownGrpc, NodeGrpc, TransferGrpc},
     share::ShareProbe,
     storage::{StorageError, is_base},
 };
@@ -41,10 +41,11 @@ pub const GUESTS: PartOpener = PartOpener {
     runs_guests: true,
     open: |_, config, changes| {
         Box::pin(async move {
-            let filters = filter::Adoption::begin(config.name.as_str()).await;
+            let filters = firewall::Adoption::begin(config).await;
             let node = Arc::new(Node::open(config, changes.clone()).await?);
             filters.finish(&node.running_specs()).await;
             Task::essential("spoof-filter").spawn(filter::watch(changes.clone()));
+            Task::essential("firewall").spawn(firewall::watch(changes.clone()));
             let cpu = Arc::clone(&node.cpu);
             Task::optional("host-cpu").spawn(watch_host_cpu(move |found| {
                 *lock(&cpu) = encode_cpu(found);
@@ -187,6 +188,7 @@ impl NodePart for Node {
         state.disk_templates.extend(kept.map(|template| template.as_str().to_owned()));
         state.cpu.clone_from(&lock(&self.cpu));
         state.spoof_filter_error = filter::last_error();
+        state.firewall = Some(firewall::report());
         let mut problems = Vec::new();
         problems.extend(self.report_guests(state).iter().map(|error| error_chain(error)));
         // After the guests: a report that shows one as shut down for its host must not invite its restart.
@@ -242,6 +244,7 @@ impl NodePart for Node {
             .add_service(TransferServiceServer::new(transfers))
             .add_service(HostShutdownServiceServer::new(shutdown))
             .add_service(NodeImageServiceServer::new(images))
+            .add_service(FirewallGrpc(Arc::clone(agent)).into_server())
             .add_service(NodeServiceServer::new(NodeGrpc::new(Arc::clone(agent), self)))
     }
 }

@@ -1,6 +1,7 @@
 //! The gRPC service of the backends: journaled calls, and images as streams.
 
 mod console;
+mod firewall;
 mod guest_queries;
 mod host_shutdown;
 mod inspections;
@@ -49,7 +50,7 @@ use crate::{
     storage::{PoolSet, Task},
 };
 
-pub(crate) use self::{host_shutdown::HostShutdownGrpc, transfer::TransferGrpc};
+pub(crate) use self::{firewall::FirewallGrpc, host_shutdown::HostShutdownGrpc, transfer::TransferGrpc};
 
 /// Pieces of an image on their way: enough to keep disk and network busy, few enough to be small.
 const PIECES_WAITING_MAX: usize = 4;

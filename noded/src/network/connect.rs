@@ -9,7 +9,7 @@ use muster_core::{
 
 use super::{
     bridged::{self, BridgeError},
-    filter::{self, NftError},
+    firewall::{self, FirewallError},
     program::{ProgramError, iproute2},
     routed::{self, RouteError, Routing},
     site_script,
@@ -36,8 +36,8 @@ enum Cause {
     Find(String, #[source] io::Error),
     #[error("cannot open /dev/vhost-net (run `modprobe vhost_net` on the node, or set vhost_net=false)")]
     Vhost(#[source] io::Error),
-    #[error("cannot set its spoof filter with nftables")]
-    Filter(#[from] NftError),
+    #[error(transparent)]
+    Filter(#[from] FirewallError),
     #[error(transparent)]
     Bridge(#[from] BridgeError),
     #[error(transparent)]
@@ -118,10 +118,18 @@ pub(crate) async fn reconnect(
     let failed = |cause: Cause| cause.of(guest, index);
     let device = Device::find(tap).map_err(|error| failed(Cause::Find(tap.to_owned(), error)))?;
     let wiring = |nic: &NicSpec| {
-        (nic.ip, NicParams { spoof_filter: false, allowed_addresses: None, ..nic.params.clone() })
+        (
+            nic.ip,
+            NicParams {
+                spoof_filter: false,
+                allowed_addresses: None,
+                security_groups: Default::default(),
+                ..nic.params.clone()
+            },
+        )
     };
     if wiring(old) == wiring(new) {
-        return filter::set(&device, new).await.map_err(|error| failed(error.into()));
+        return firewall::connect(&device, new).await.map_err(|error| failed(error.into()));
     }
     let connect_as = async |nic: &NicSpec| {
         // An interrupted attempt may have left the state of either.
@@ -165,11 +173,12 @@ async fn attach(
     routing: Routing,
 ) -> Result<(), Cause> {
     // A device that is down passes no frame, so none escapes the filter.
-    filter::set(device, nic).await?;
+    firewall::connect(device, nic).await?;
     match (nic.params.mode, site_script::find()) {
         (NicMode::User | NicMode::None, _) => return Err(Cause::NoTap),
         (NicMode::Bridged | NicMode::Routed, Some(script)) => {
             site_script::run(&script, guest, index, nic, device.name()).await?;
+            firewall::check_wiring(device).await?;
         }
         (NicMode::Bridged, None) => bridged::attach(device, &nic.params).await?,
         (NicMode::Routed, None) => routed::attach(device.clone(), nic, routing).await?,

@@ -6,6 +6,8 @@
 mod bridged;
 mod connect;
 pub(crate) mod filter;
+pub(crate) mod firewall;
+mod nft;
 mod node_addresses;
 mod program;
 mod routed;

@@ -6,9 +6,11 @@
 //! ends with this daemon. A *persistent* table outlives the daemon, but not a reload of the host's firewall. Each filters
 //! while the other is being restored.
 
-mod nft;
 mod registry;
 mod rules;
 
-pub(super) use self::{nft::NftError, registry::set};
-pub(crate) use registry::{Adoption, last_error, watch};
+pub(super) use self::{
+    registry::{adopt, set},
+    rules::sources,
+};
+pub(crate) use registry::{last_error, watch};

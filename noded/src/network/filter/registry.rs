@@ -1,24 +1,20 @@
 //! Keeps the kernel's tables equal to the filters of this daemon's tap devices.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, LazyLock},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::LazyLock, time::Duration};
 
-use muster_core::spec::{GuestSpec, NicSpec};
+use muster_core::spec::NicSpec;
 use muster_host::{lock, tasks};
 use tokio::{
-    sync::{Mutex, MutexGuard, watch::Sender},
+    sync::{Mutex, watch::Sender},
     time::sleep,
 };
 use uuid::Uuid;
 
-use super::{
-    nft::{self, NftError, OwnedTable},
-    rules,
+use super::rules;
+use crate::network::{
+    nft::{self, NftError, Session},
+    tap::Device,
 };
-use crate::network::{tap::Device, tap_name};
 
 /// Interval between checks of the tables and the devices.
 const WATCH_PERIOD: Duration = Duration::from_secs(1);
@@ -39,7 +35,7 @@ static LAST_ERROR: std::sync::Mutex<Option<String>> = std::sync::Mutex::new(None
 struct Tables {
     /// Tells apart the daemons that share a network namespace.
     node: String,
-    owned: Option<OwnedTable>,
+    owned: Option<Session>,
     /// The persistent table as nft listed it after the last load.
     listing: Option<String>,
     /// The generation of the host's ruleset at which that listing was last confirmed.
@@ -76,32 +72,43 @@ impl Tables {
         *lock(&FILTERS) = filters;
         let outdated = std::mem::replace(&mut self.owned, owned);
         (self.listing, self.generation) = (None, None);
-        self.listing = nft::list(&self.name()).await.ok();
+        self.listing = self.list().await.ok();
         if let Some(table) = outdated {
-            table.remove().await;
+            table.end().await;
         }
         Ok(())
     }
 
-    async fn write(&self, filters: &Filters) -> Result<Option<OwnedTable>, NftError> {
+    async fn write(&self, filters: &Filters) -> Result<Option<Session>, NftError> {
         let name = self.name();
+        // Only an existing table can be deleted.
+        let removal = format!("add table netdev {name}\ndelete table netdev {name}\n");
         if filters.is_empty() {
-            return nft::replace(&name, None).await.map(|()| None);
+            return nft::load(&removal).await.map(|()| None);
         }
         let unused = format!("{name}-owned-{:08x}", Uuid::new_v4().as_fields().0);
-        let owned = OwnedTable::create(&unused, &chains(filters, OWNED_PRIORITY)).await?;
-        nft::replace(&name, Some(&chains(filters, PERSISTENT_PRIORITY))).await?;
-        Ok(Some(owned))
+        let mut owner = Session::start()?;
+        owner
+            .run(&format!("table netdev {unused} {{\nflags owner{}}}", chains(filters, OWNED_PRIORITY)))
+            .await?;
+        nft::load(&format!("{removal}table netdev {name} {{{}}}\n", chains(filters, PERSISTENT_PRIORITY)))
+            .await?;
+        Ok(Some(owner))
+    }
+
+    /// Lists the persistent table without its counters.
+    async fn list(&self) -> Result<String, NftError> {
+        nft::run(&["--stateless", "list", "table", "netdev", &self.name()]).await
     }
 
     fn has_owned(&mut self) -> bool {
-        self.owned.as_mut().is_some_and(OwnedTable::exists)
+        self.owned.as_mut().is_some_and(Session::is_running)
     }
 
     async fn has_persistent(&mut self) -> bool {
         let now = nft::generation();
         let is_intact = (now.is_some() && now == self.generation)
-            || nft::list(&self.name()).await.is_ok_and(|listing| Some(listing) == self.listing);
+            || self.list().await.is_ok_and(|listing| Some(listing) == self.listing);
         self.generation = now.filter(|_| is_intact);
         is_intact
     }
@@ -124,42 +131,37 @@ impl Tables {
     }
 }
 
-/// Installs, changes or removes the filter of a NIC's device. After a failure the device is filtered as before.
-pub(in crate::network) async fn set(device: &Device, nic: &NicSpec) -> Result<(), NftError> {
-    let rules = rules::of_nic(nic);
-    if lock(&FILTERS).get(&device.index()).map(|(_, rules)| rules) == rules.as_ref() {
+/// Puts the filters of some NICs into a map, and returns whether that has changed it.
+fn update(filters: &mut Filters, nics: &[(Device, NicSpec)]) -> bool {
+    let mut has_changed = false;
+    for (device, nic) in nics {
+        let rules = rules::of_nic(nic);
+        has_changed |= filters.get(&device.index()).map(|(_, rules)| rules) != rules.as_ref();
+        match rules {
+            Some(rules) => filters.insert(device.index(), (device.clone(), rules)),
+            None => filters.remove(&device.index()),
+        };
+    }
+    has_changed
+}
+
+/// Installs, changes or removes the filters of some devices. After a failure they are filtered as before.
+pub(in crate::network) async fn set(nics: &[(Device, NicSpec)]) -> Result<(), NftError> {
+    if !update(&mut lock(&FILTERS).clone(), nics) {
         return Ok(());
     }
     let mut tables = TABLES.lock().await;
     let mut filters = lock(&FILTERS).clone();
-    match rules {
-        Some(rules) => filters.insert(device.index(), (device.clone(), rules)),
-        None => filters.remove(&device.index()),
-    };
+    update(&mut filters, nics);
     tables.load(filters).await
 }
 
-/// The takeover of an earlier daemon's filters. It blocks other changes, which would drop those that are not known yet.
-pub(crate) struct Adoption(MutexGuard<'static, Tables>);
-
-impl Adoption {
-    pub(crate) async fn begin(node: &str) -> Self {
-        let mut tables = TABLES.lock().await;
-        tables.node = node.to_owned();
-        Adoption(tables)
-    }
-
-    /// Loads the filters of the running guests.
-    pub(crate) async fn finish(mut self, guests: &[Arc<GuestSpec>]) {
-        for guest in guests {
-            let filter = |nic| {
-                let (rules, device) = (rules::of_nic(nic)?, Device::find(&tap_name(guest, nic)?).ok()?);
-                Some((device.index(), (device, rules)))
-            };
-            lock(&FILTERS).extend(guest.nics.iter().filter_map(filter));
-        }
-        record(self.0.repair().await);
-    }
+/// Takes over the filters of an earlier daemon's guests, before any other change.
+pub(in crate::network) async fn adopt(node: &str, nics: &[(Device, NicSpec)]) {
+    let mut tables = TABLES.lock().await;
+    tables.node = node.to_owned();
+    update(&mut lock(&FILTERS), nics);
+    record(tables.repair().await);
 }
 
 /// Records the outcome of a repair, and returns whether it differs from the previous one.

@@ -49,7 +49,7 @@ chain from-unspecified {
 ";
 
 /// Returns all source addresses of a NIC.
-fn sources(nic: &NicSpec) -> AllowedAddresses {
+pub(in crate::network) fn sources(nic: &NicSpec) -> AllowedAddresses {
     let mut all = nic.params.allowed_addresses.clone().unwrap_or_default();
     all.macs.insert(nic.mac);
     all.ips.extend(nic.ip.map(IpPrefix::host));

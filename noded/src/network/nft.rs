@@ -1,4 +1,4 @@
-//! Loads and lists tables of the family `netdev` with the program nft.
+//! Runs the program nft, for the spoof filter and the firewall.
 
 use std::{
     fs::File,
@@ -20,13 +20,15 @@ use tokio::{
     time::timeout,
 };
 
-use crate::network::program::execute;
+use super::program::execute;
 
 const PROGRAM: &str = "nft";
 /// Leaves time to wait for another program's large transaction.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Room for the names of a host's tables.
+/// Room for the errors of a transaction.
 const OUTPUT_BYTES_MAX: u64 = 1024 * 1024;
+/// A command without effect, and the start of its output, which shows that the earlier commands have ended.
+const MARKER: (&str, &str) = ("describe meta length", "meta expression, datatype");
 /// `NFT_MSG_GETGEN` and `NFT_MSG_NEWGEN` in the subsystem `NFNL_SUBSYS_NFTABLES`.
 const GET_GENERATION: u16 = 0x0a10;
 const NEW_GENERATION: u16 = 0x0a0f;
@@ -34,7 +36,13 @@ const NEW_GENERATION: u16 = 0x0a0f;
 /// A failure of nft.
 #[derive(Debug, thiserror::Error)]
 #[error("`nft` {0}")]
-pub(in crate::network) struct NftError(String);
+pub(crate) struct NftError(String);
+
+impl NftError {
+    pub(super) fn unexpected(error: impl std::fmt::Display) -> Self {
+        NftError(format!("printed unexpected output: {error}"))
+    }
+}
 
 impl From<io::Error> for NftError {
     fn from(error: io::Error) -> Self {
@@ -42,7 +50,7 @@ impl From<io::Error> for NftError {
     }
 }
 
-async fn run(arguments: &[&str]) -> Result<String, NftError> {
+pub(super) async fn run(arguments: &[&str]) -> Result<String, NftError> {
     let arguments = Vec::from_iter(arguments.iter().map(ToString::to_string));
     execute(Path::new(PROGRAM), &arguments, &[], TIMEOUT).await.map_err(NftError)
 }
@@ -55,17 +63,10 @@ fn script(text: &str) -> io::Result<(File, String)> {
     Ok((file, path))
 }
 
-/// Replaces a persistent table in one transaction, or removes it.
-pub(super) async fn replace(table: &str, chains: Option<&str>) -> Result<(), NftError> {
-    let new = chains.map(|chains| format!("table netdev {table} {{{chains}}}\n")).unwrap_or_default();
-    // Only an existing table can be deleted.
-    let (_file, path) = script(&format!("add table netdev {table}\ndelete table netdev {table}\n{new}"))?;
+/// Runs commands as one transaction.
+pub(super) async fn load(commands: &str) -> Result<(), NftError> {
+    let (_file, path) = script(commands)?;
     run(&["--file", &path]).await.map(drop)
-}
-
-/// Lists a table without its counters.
-pub(super) async fn list(table: &str) -> Result<String, NftError> {
-    run(&["--stateless", "list", "table", "netdev", table]).await
 }
 
 /// Returns a number that changes with each transaction on the host's ruleset. Unlike a listing, it costs no process.
@@ -88,27 +89,26 @@ pub(super) fn generation() -> Option<u32> {
     (reply[4..6] == NEW_GENERATION.to_ne_bytes()).then_some(u32::from_be_bytes([a, b, c, d]))
 }
 
-/// A table that belongs to an interactive nft, which exits at the end of its input: when this is dropped, or the daemon dies.
-pub(super) struct OwnedTable {
+/// An interactive nft. It owns the tables that it creates with the flag `owner`: nobody else can change them, and they go when
+/// it exits. It exits at the end of its input, which is when this is dropped or the daemon dies.
+pub(super) struct Session {
     process: Process,
     input: io::PipeWriter,
-    output: Receiver,
+    output: BufReader<Receiver>,
     has_exited: bool,
 }
 
-impl OwnedTable {
-    /// Creates a table with an unused name, and returns when its rules apply.
-    pub(super) async fn create(table: &str, chains: &str) -> Result<Self, NftError> {
-        let (_file, path) = script(&format!("table netdev {table} {{\nflags owner{chains}}}\n"))?;
-        let mut owned = Self::spawn()?;
+impl Session {
+    /// Runs commands as one transaction, and returns when they apply. After a failure the session must run no others.
+    pub(super) async fn run(&mut self, commands: &str) -> Result<(), NftError> {
+        let (_file, path) = script(&format!("{commands}\n"))?;
         // If it has exited already, its output says why.
-        let _sent = owned.input.write_all(format!("include \"{path}\"\nlist tables netdev\n").as_bytes());
-        let listed = timeout(TIMEOUT, owned.wait_until_listed(table)).await;
-        listed.map_err(|_| NftError(format!("timed out after {} s", TIMEOUT.as_secs())))??;
-        Ok(owned)
+        let _sent = self.input.write_all(format!("include \"{path}\"\n{}\n", MARKER.0).as_bytes());
+        let ended = timeout(TIMEOUT, self.wait_for_marker()).await;
+        ended.map_err(|_| NftError(format!("timed out after {} s", TIMEOUT.as_secs())))?
     }
 
-    fn spawn() -> io::Result<Self> {
+    pub(super) fn start() -> io::Result<Self> {
         let ((stdin, input), (output, log)) = (io::pipe()?, io::pipe()?);
         let (stdin, log) = (File::from(OwnedFd::from(stdin)), File::from(OwnedFd::from(log)));
         let output = Receiver::from_owned_fd(output.into())?;
@@ -121,15 +121,15 @@ impl OwnedTable {
             log: &log,
         };
         let process = command.spawn_reading(&stdin)?;
-        Ok(OwnedTable { process, input, output, has_exited: false })
+        Ok(Session { process, input, output: BufReader::new(output), has_exited: false })
     }
 
-    /// Reads the output up to the table's name or the first error, after which an interactive nft keeps running.
-    async fn wait_until_listed(&mut self, table: &str) -> Result<(), NftError> {
-        let mut lines = BufReader::new((&mut self.output).take(OUTPUT_BYTES_MAX)).lines();
+    /// Reads the output up to the marker or the first error, after which an interactive nft keeps running.
+    async fn wait_for_marker(&mut self) -> Result<(), NftError> {
+        let mut lines = (&mut self.output).take(OUTPUT_BYTES_MAX).lines();
         let mut last = "it exited without output".to_owned();
         while let Some(line) = lines.next_line().await? {
-            if line.strip_prefix("table netdev ") == Some(table) {
+            if line.contains(MARKER.1) {
                 return Ok(());
             }
             last = line;
@@ -140,16 +140,16 @@ impl OwnedTable {
         Err(NftError(format!("failed: {last}")))
     }
 
-    pub(super) fn exists(&mut self) -> bool {
+    pub(super) fn is_running(&mut self) -> bool {
         self.has_exited = self.has_exited || !matches!(self.process.reap(), Ok(None));
         !self.has_exited
     }
 
-    /// Removes the table, and waits until its rules no longer apply.
-    pub(super) async fn remove(self) {
+    /// Removes its tables, and waits until their rules no longer apply.
+    pub(super) async fn end(self) {
         self.kill();
         if timeout(TIMEOUT, self.process.exited()).await.is_err() {
-            tracing::warn!("nft has not exited, so an outdated spoof filter still applies");
+            tracing::warn!("nft has not exited, so outdated rules still apply");
         }
     }
 
@@ -158,7 +158,7 @@ impl OwnedTable {
     }
 }
 
-impl Drop for OwnedTable {
+impl Drop for Session {
     fn drop(&mut self) {
         self.kill();
     }
