@@ -8,7 +8,7 @@
 //! | `directory`, `access_list`, `login`, `audit` | projects, users and grants, sessions, and the search of the audit trail |
 //! | `job_access`, `reduced` | what a confined caller gets of jobs and queries |
 //! | `job`, `job_list`, `job_filters` | listing, watching, canceling and archiving jobs, and the queue |
-//! | `query`, `summary`, `groups`, `oses`, `schedules`, `watch` | lists, details and change notifications |
+//! | `query`, `summary`, `groups`, `oses`, `schedules`, `firewall`, `watch` | lists, details and change notifications |
 //! | `watcher` | the state and the pause of automatic restarts |
 //! | `placement` | balancing plans, capacity, and the cluster in Ganeti's text format |
 //! | `images` | uploads of images, and their verification |
@@ -27,6 +27,7 @@ mod console;
 mod desired_state;
 mod directory;
 mod explain;
+mod firewall;
 mod groups;
 mod health;
 mod history;
@@ -61,14 +62,15 @@ use std::sync::Arc;
 use muster_proto::v1::{
     access_service_server::AccessServiceServer, backup_service_server::BackupServiceServer,
     command_service_server::CommandServiceServer, desired_state_service_server::DesiredStateServiceServer,
-    health_service_server::HealthServiceServer, hook_runs_service_server::HookRunsServiceServer,
-    hook_set_service_server::HookSetServiceServer, image_service_server::ImageServiceServer,
-    job_filter_service_server::JobFilterServiceServer, job_service_server::JobServiceServer,
-    login_service_server::LoginServiceServer, notification_service_server::NotificationServiceServer,
-    offsite_service_server::OffsiteServiceServer, operation_service_server::OperationServiceServer,
-    ovf_service_server::OvfServiceServer, placement_service_server::PlacementServiceServer,
-    query_service_server::QueryServiceServer, schedule_service_server::ScheduleServiceServer,
-    summary_service_server::SummaryServiceServer, watcher_service_server::WatcherServiceServer,
+    firewall_service_server::FirewallServiceServer, health_service_server::HealthServiceServer,
+    hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
+    image_service_server::ImageServiceServer, job_filter_service_server::JobFilterServiceServer,
+    job_service_server::JobServiceServer, login_service_server::LoginServiceServer,
+    notification_service_server::NotificationServiceServer, offsite_service_server::OffsiteServiceServer,
+    operation_service_server::OperationServiceServer, ovf_service_server::OvfServiceServer,
+    placement_service_server::PlacementServiceServer, query_service_server::QueryServiceServer,
+    schedule_service_server::ScheduleServiceServer, summary_service_server::SummaryServiceServer,
+    watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -95,6 +97,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(JobFilterServiceServer::new(job_filters::JobFilters(handle.clone())))
         .add_service(WatcherServiceServer::new(watcher))
         .add_service(ScheduleServiceServer::new(schedules::Schedules(term.clone())))
+        .add_service(FirewallServiceServer::new(firewall::Firewall(term.clone())))
         .add_service(OffsiteServiceServer::new(offsite::Offsite(term.clone())))
         .add_service(PlacementServiceServer::new(placement::Placement(term.clone())))
         .add_service(DesiredStateServiceServer::new(desired_state::DesiredState(term.clone())))

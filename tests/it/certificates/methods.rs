@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 140] = [
+const TABLE: [(&str, Callers); 146] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -93,6 +93,8 @@ const TABLE: [(&str, Callers); 140] = [
     ("/muster.v1.SummaryService/FindInstances", READERS),
     ("/muster.v1.SummaryService/FindExports", READERS),
     ("/muster.v1.ScheduleService/ListSchedules", READERS),
+    ("/muster.v1.FirewallService/ListSecurityGroups", READERS),
+    ("/muster.v1.FirewallService/ExplainConnection", READERS),
     ("/muster.v1.OffsiteService/GetOffsiteStatus", READERS),
     ("/muster.v1.OffsiteService/ListRemoteBackups", OPERATORS),
     ("/muster.v1.OffsiteService/StoreRemoteSecrets", ADMINS),
@@ -146,6 +148,10 @@ const TABLE: [(&str, Callers); 140] = [
     ("/muster.v1.NodeService/ReadGuestLog", MASTERS),
     ("/muster.v1.NodeService/AskAgents", MASTERS),
     ("/muster.v1.NodeService/GrantPermits", MASTERS),
+    ("/muster.v1.NodeFirewallService/SetPolicy", MASTERS),
+    ("/muster.v1.NodeFirewallService/ReadCounters", MASTERS),
+    ("/muster.v1.NodeFirewallService/ListConnections", MASTERS),
+    ("/muster.v1.NodeFirewallService/AddConnections", MASTERS),
     ("/muster.v1.NodeService/ProbeHost", MASTERS),
     ("/muster.v1.NodeService/CheckRestart", MASTERS),
     ("/muster.v1.NodeService/InspectFirmware", MASTERS),
