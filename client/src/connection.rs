@@ -21,15 +21,16 @@ use muster_proto::{
     v1::{
         GetClusterRequest, access_service_client::AccessServiceClient,
         backup_service_client::BackupServiceClient, command_service_client::CommandServiceClient,
-        health_service_client::HealthServiceClient, hook_runs_service_client::HookRunsServiceClient,
-        hook_set_service_client::HookSetServiceClient, image_service_client::ImageServiceClient,
-        job_filter_service_client::JobFilterServiceClient, job_service_client::JobServiceClient,
-        login_service_client::LoginServiceClient, master_service_client::MasterServiceClient,
-        notification_service_client::NotificationServiceClient, offsite_service_client::OffsiteServiceClient,
-        operation_service_client::OperationServiceClient, ovf_service_client::OvfServiceClient,
-        placement_service_client::PlacementServiceClient, query_service_client::QueryServiceClient,
-        schedule_service_client::ScheduleServiceClient, summary_service_client::SummaryServiceClient,
-        token_service_client::TokenServiceClient, watcher_service_client::WatcherServiceClient,
+        firewall_service_client::FirewallServiceClient, health_service_client::HealthServiceClient,
+        hook_runs_service_client::HookRunsServiceClient, hook_set_service_client::HookSetServiceClient,
+        image_service_client::ImageServiceClient, job_filter_service_client::JobFilterServiceClient,
+        job_service_client::JobServiceClient, login_service_client::LoginServiceClient,
+        master_service_client::MasterServiceClient, notification_service_client::NotificationServiceClient,
+        offsite_service_client::OffsiteServiceClient, operation_service_client::OperationServiceClient,
+        ovf_service_client::OvfServiceClient, placement_service_client::PlacementServiceClient,
+        query_service_client::QueryServiceClient, schedule_service_client::ScheduleServiceClient,
+        summary_service_client::SummaryServiceClient, token_service_client::TokenServiceClient,
+        watcher_service_client::WatcherServiceClient,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -415,6 +416,10 @@ impl Master {
     /// Returns the client that lists backup schedules.
     pub fn schedules(&self) -> ScheduleServiceClient<Line> {
         ScheduleServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    pub fn firewall(&self) -> FirewallServiceClient<Line> {
+        FirewallServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// Remotes and restore drills.

@@ -14,6 +14,7 @@ mod cluster;
 mod common;
 mod console;
 mod diagnostics;
+pub(crate) mod firewall;
 mod ganeti;
 pub(crate) mod grant;
 mod group;
@@ -164,6 +165,9 @@ pub(crate) enum Group {
     /// Networks: manage the address pools of instances
     #[command(subcommand)]
     Network(NetworkVerb),
+    /// Security groups: filter the traffic of instances
+    #[command(subcommand)]
+    Firewall(firewall::FirewallVerb),
     /// Storage pools: LVM, Ceph, ExtStorage and directories
     #[command(subcommand)]
     Storage(StorageVerb),
@@ -219,7 +223,7 @@ pub(crate) struct CommandLine {
 type Link = (&'static str, fn() -> Command, fn(ArgMatches) -> Result<CommandLine, clap::Error>);
 
 /// The links, each named after a group.
-const LINKS: [Link; 16] = [
+const LINKS: [Link; 17] = [
     ("gnt-cluster", Linked::<ClusterVerb>::command, |matches| linked(matches, Group::Cluster)),
     ("gnt-node", Linked::<NodeVerb>::command, |matches| linked(matches, Group::Node)),
     ("gnt-instance", Linked::<InstanceVerb>::command, |matches| linked(matches, Group::Instance)),
@@ -228,6 +232,7 @@ const LINKS: [Link; 16] = [
     ("gnt-filter", Linked::<FilterVerb>::command, |matches| linked(matches, Group::Filter)),
     ("gnt-group", Linked::<GroupVerb>::command, |matches| linked(matches, Group::Group)),
     ("gnt-network", Linked::<NetworkVerb>::command, |matches| linked(matches, Group::Network)),
+    ("gnt-firewall", Linked::<firewall::FirewallVerb>::command, |matches| linked(matches, Group::Firewall)),
     ("gnt-storage", Linked::<StorageVerb>::command, |matches| linked(matches, Group::Storage)),
     ("gnt-os", Linked::<OsVerb>::command, |matches| linked(matches, Group::Os)),
     ("gnt-hooks", Linked::<HooksVerb>::command, |matches| linked(matches, Group::Hooks)),

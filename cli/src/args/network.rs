@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use clap::{ArgGroup, Args, Subcommand};
 use muster_core::{
+    firewall::GroupNames,
     names::{GroupName, NetworkName},
     networks::{MacPrefix, Subnet, Subnet6},
     ops::Change,
@@ -44,9 +45,10 @@ pub(crate) enum NetworkOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Change a network's gateways, IPv6 addresses, MAC prefix, name servers, spoof filter or reserved addresses
+    /// Change a network's gateways, IPv6 addresses, MAC prefix, name servers, spoof filter, security groups or reserved addresses
     #[command(group = ArgGroup::new("change").required(true).multiple(true).args(
-        ["gateway", "network6", "gateway6", "mac_prefix", "dns", "spoof_filter", "add_reserved_ips", "remove_reserved_ips"]
+        ["gateway", "network6", "gateway6", "mac_prefix", "dns", "spoof_filter", "security_groups",
+        "add_reserved_ips", "remove_reserved_ips"]
     ))]
     Modify {
         #[command(flatten)]
@@ -133,6 +135,9 @@ pub(crate) struct NewNetwork {
     /// Whether to drop spoofed frames, DHCP replies and router advertisements from its instances
     #[arg(long, value_name = "yes|no", value_parser = values::yes_no)]
     pub(crate) spoof_filter: Option<bool>,
+    /// Security groups for its NICs, separated by commas
+    #[arg(long, value_name = "GROUPS", value_parser = super::firewall::names)]
+    pub(crate) security_groups: Option<GroupNames>,
     /// Addresses to reserve so that no instance gets them, separated by commas
     #[arg(long, value_name = "IPS", value_delimiter = ',', value_parser = values::ipv4)]
     pub(crate) add_reserved_ips: Vec<Ipv4Addr>,
@@ -165,6 +170,9 @@ pub(crate) struct NetworkChanges {
     /// Whether to drop spoofed frames, DHCP replies and router advertisements from its instances
     #[arg(long, value_name = "yes|no", value_parser = values::yes_no)]
     pub(crate) spoof_filter: Option<bool>,
+    /// All security groups for its NICs, separated by commas, or none; applies at once
+    #[arg(long, value_name = "GROUPS", value_parser = super::firewall::names)]
+    pub(crate) security_groups: Option<GroupNames>,
     /// Addresses to reserve so that no instance gets them, separated by commas
     #[arg(long, value_name = "IPS", value_delimiter = ',', value_parser = values::ipv4)]
     pub(crate) add_reserved_ips: Vec<Ipv4Addr>,

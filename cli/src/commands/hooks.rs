@@ -113,6 +113,7 @@ pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch
         Group::Backup(verb) => backup::asked(verb)?,
         Group::Group(verb) => group::asked(verb)?,
         Group::Network(verb) => network::asked(verb),
+        Group::Firewall(verb) => super::firewall::asked(verb),
         Group::Storage(verb) => super::storage::asked(verb)?,
         Group::Import(source) => super::import::asked(source)?,
         Group::Os(verb) => os::asked(verb)?,

@@ -13,6 +13,7 @@ mod confirm;
 mod console;
 mod deferred;
 mod fetch_config;
+mod firewall;
 mod flag_files;
 mod forecast;
 mod grant;
@@ -98,6 +99,7 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         Group::Filter(verb) => job_filter::run(&connection, verb).await,
         Group::Group(verb) => group::run(&connection, verb).await,
         Group::Network(verb) => network::run(&connection, verb).await,
+        Group::Firewall(verb) => firewall::run(&connection, verb).await,
         Group::Storage(verb) => storage::run(&connection, verb).await,
         Group::Import(source) => import::run(&connection, source).await,
         Group::Os(verb) => os::run(&connection, verb).await,

@@ -75,7 +75,7 @@ fn add(new: NewNetwork) -> NetworkAdd {
         tags: new.tags.into_iter().collect(),
         dns: new.dns.unwrap_or_default().0,
         spoof_filter: new.spoof_filter.unwrap_or_default(),
-        security_groups: Default::default(),
+        security_groups: new.security_groups.unwrap_or_default(),
     }
 }
 
@@ -90,6 +90,6 @@ fn modify(change: NetworkChanges) -> NetworkModify {
         release: change.remove_reserved_ips,
         dns: change.dns.map(|servers| servers.0),
         spoof_filter: change.spoof_filter,
-        security_groups: None,
+        security_groups: change.security_groups,
     }
 }

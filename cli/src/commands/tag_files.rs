@@ -50,6 +50,7 @@ fn words(group: &mut Group) -> Option<&mut TagArgs> {
         | Group::Filter(_)
         | Group::Group(_)
         | Group::Network(_)
+        | Group::Firewall(_)
         | Group::Storage(_)
         | Group::Import(_)
         | Group::Project(_)

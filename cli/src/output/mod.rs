@@ -13,6 +13,7 @@ pub(crate) mod failed_logins;
 pub(crate) mod field_list;
 pub(crate) mod fields;
 pub(crate) mod filter;
+pub(crate) mod firewall;
 pub(crate) mod groups;
 pub(crate) mod health;
 pub(crate) mod hook_policy;

@@ -19,7 +19,7 @@ pub(crate) const GANETI_DEFAULT: &[&str] =
     &["name", "network", "gateway", "mac_prefix", "group_list", "tags"];
 
 /// The fields that Ganeti does not have.
-pub(crate) const OWN: &str = "pool_count dns spoof_filter";
+pub(crate) const OWN: &str = "pool_count dns spoof_filter security_groups";
 
 /// All fields of a network.
 pub(crate) const FIELDS: &[Field<NetworkInfo>] = &[
@@ -47,6 +47,10 @@ pub(crate) const FIELDS: &[Field<NetworkInfo>] = &[
         .about(Kind::Other, "Name servers that cloud-init configures"),
     field("spoof_filter", "SpoofFilter", |network: &NetworkInfo| Value::Bool(network.spoof_filter))
         .about(Kind::Bool, "Whether it turns on the spoof filter of its NICs"),
+    field("security_groups", "SecurityGroups", |network: &NetworkInfo| {
+        Value::List(network.security_groups.clone())
+    })
+    .about(Kind::Other, "Security groups of its NICs"),
     field("group_cnt", "GroupCount", |network: &NetworkInfo| Value::number(network.groups.len()))
         .about(Kind::Number, "Number of connected groups"),
     field("group_list", "Groups", |network: &NetworkInfo| {

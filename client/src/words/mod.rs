@@ -3,6 +3,7 @@
 pub mod console_log;
 pub mod denial;
 pub mod examples;
+pub mod firewall;
 pub mod grouping;
 pub mod scripts;
 pub mod text;

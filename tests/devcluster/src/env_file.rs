@@ -9,7 +9,7 @@ use crate::layout::Layout;
 use crate::process::program;
 
 /// The operator's program and the names it is called by.
-const GNT_NAMES: [&str; 17] = [
+const GNT_NAMES: [&str; 18] = [
     "gnt",
     "gnt-cluster",
     "gnt-node",
@@ -23,6 +23,7 @@ const GNT_NAMES: [&str; 17] = [
     "gnt-network",
     "gnt-storage",
     "gnt-web",
+    "gnt-firewall",
     "gnt-project",
     "gnt-user",
     "gnt-grant",

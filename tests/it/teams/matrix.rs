@@ -47,7 +47,7 @@ const RULES: [(Rule, &str); 9] = [
         Rule::Listing,
         "GetCluster ListInstances ListExports ListNetworks ListGroups ListPools ListNodeOses \
          ListTags WatchCluster SummarizeInstances FindInstances FindJobs FindExports ListJobs \
-         GetStatus WatchEvents ListSchedules GetOffsiteStatus",
+         GetStatus WatchEvents ListSchedules GetOffsiteStatus ListSecurityGroups ExplainConnection",
     ),
     (Rule::Read, "GetJob FollowJob"),
     (Rule::Use, "Submit Preview PlanChange CancelJob RetryJob InstanceConsole InstanceScreen GetInstanceLog"),
@@ -65,7 +65,7 @@ const RULES: [(Rule, &str); 9] = [
          BeginOidcLogin Login ReportLogin ReportCertificate Health ServerReflection MasterService \
          AgentService HookService NodeService HostShutdownService NodeImageService \
          TransferService NodeCommandService NotificationService AddSilence RemoveSilence \
-         StoreRemoteSecrets CheckOidc",
+         StoreRemoteSecrets CheckOidc NodeFirewallService",
     ),
 ];
 
@@ -73,7 +73,8 @@ const TEAM_OPERATIONS: &str = "BACKUP_DRILL BACKUP_UPLOAD INSTANCE_RESTORE OS_AD
     BACKUP_EXPORT BACKUP_REMOVE BACKUP_VERIFY INSTANCE_ADD INSTANCE_GROW_DISK INSTANCE_MODIFY \
     INSTANCE_APPLY INSTANCE_MULTI_ALLOC INSTANCE_REBOOT INSTANCE_REBUILD INSTANCE_REINSTALL \
     INSTANCE_REMOVE INSTANCE_RENAME INSTANCE_ROLLBACK INSTANCE_SHUTDOWN \
-    INSTANCE_SNAPSHOT INSTANCE_SNAPSHOT_REMOVE INSTANCE_START INSTANCE_WHILE_STOPPED TAGS_DEL TAGS_SET";
+    INSTANCE_SNAPSHOT INSTANCE_SNAPSHOT_REMOVE INSTANCE_START INSTANCE_WHILE_STOPPED TAGS_DEL TAGS_SET \
+    SECURITY_GROUP_ADD SECURITY_GROUP_APPLY SECURITY_GROUP_MODIFY SECURITY_GROUP_REMOVE";
 const OTHER_OPERATIONS: &str = "ADD_NODE BACKUP_SCHEDULE_ADD BACKUP_SCHEDULE_MODIFY BACKUP_SCHEDULE_REMOVE \
     BURNIN_CHECK CLUSTER_BURNIN INSTANCE_FSTRIM INSTANCE_TRIM \
     LOGIN_POLICY_SET BACKUP_REMOTE_ADD BACKUP_REMOTE_CHECK BACKUP_REMOTE_MODIFY \
@@ -116,6 +117,9 @@ fn callers(cluster: &Cluster) -> [String; 5] {
             "{ADD} --net 0:network=shared,ip=pool --tags crimson-tag --reason crimson-reason {name}"
         ));
     }
+    owner.ok("firewall add crimson.web");
+    owner.ok("instance modify --net 0:security_groups=crimson.web web1");
+    cluster.ok("network modify --security-groups crimson.web shared");
     std::fs::write(cluster.dir().join("disk.raw"), [1; 1 << 16]).unwrap();
     owner.ok(&format!("os add crimson.base {}/disk.raw", cluster.dir().display()));
     cluster.ok(&format!("backup remote add --new-key {0}/key vault {0}/repo", cluster.dir().display()));
@@ -248,6 +252,12 @@ fn operations() -> Vec<Op> {
             *project = Some(label(MARKER));
         } else if let Op::InstanceApply(apply) = op {
             apply.description.project = Some(label(MARKER));
+        } else if let Op::SecurityGroupAdd(ops::SecurityGroupAdd { name, .. })
+        | Op::SecurityGroupModify(ops::SecurityGroupModify { name, .. })
+        | Op::SecurityGroupRemove(ops::SecurityGroupRemove { name })
+        | Op::SecurityGroupApply(ops::SecurityGroupApply { name, .. }) = op
+        {
+            *name = label("crimson.web");
         } else if let Op::InstanceMultiAlloc(batch) = op {
             batch.instances.iter_mut().for_each(|add| add.project = Some(label(MARKER)));
         }
