@@ -19,6 +19,8 @@ const GET: &[&str] = &[
     "balance",
     "batch",
     "deferred",
+    "firewall",
+    "firewall/*",
     "help/**",
     "hooks",
     "hooks/explain",

@@ -8,7 +8,7 @@ use muster_proto::v1::{InstanceWhileStopped, operation::Operation};
 use super::{
     access,
     action::{Action, Scope},
-    backups, creation, devices, explain,
+    backups, creation, devices, explain, firewall,
     forms::{Field, Kind, Placeholders, optional, suggestions},
     guest_setup, instances, networks, nodes, projects, remotes, schedules, storage,
     subject::Subject,
@@ -25,7 +25,7 @@ use crate::{
 /// Instances in one selection: a page of the list.
 pub(crate) const SELECTION_MAX: usize = 100;
 
-const ACTIONS: [&[&Action]; 12] = [
+const ACTIONS: [&[&Action]; 13] = [
     guest_setup::ALL,
     schedules::ALL,
     remotes::ALL,
@@ -35,6 +35,7 @@ const ACTIONS: [&[&Action]; 12] = [
     backups::ALL,
     nodes::ALL,
     networks::ALL,
+    firewall::ALL,
     storage::ALL,
     projects::ALL,
     access::ALL,

@@ -100,7 +100,7 @@ pub(super) const BACKEND: Field = parameters::<BeParams>("be", "Backend paramete
 pub(super) const WHOLE_BACKEND: Field = parameters::<BeParams>("be", "Backend parameters", &[]);
 pub(super) const NIC: Field = parameters::<NicParams>("nic", "NIC parameters", &[]);
 /// The parameters that a section shows first. The others are collapsed once more.
-const COMMON_PARAMETERS: [&str; 14] = [
+const COMMON_PARAMETERS: [&str; 15] = [
     "maxmem",
     "vcpus",
     "minmem",
@@ -114,6 +114,7 @@ const COMMON_PARAMETERS: [&str; 14] = [
     "mode",
     "link",
     "vlan",
+    "security_groups",
     "ssh_port",
 ];
 pub(super) const SIZE_HINT: &str = "Such as 512M or 20G";

@@ -12,6 +12,7 @@ mod confirm;
 pub(crate) mod creation;
 pub(crate) mod devices;
 mod explain;
+pub(crate) mod firewall;
 mod forms;
 pub(crate) mod guest_setup;
 pub(crate) mod instances;

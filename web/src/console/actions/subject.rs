@@ -73,7 +73,11 @@ impl Subject {
                     ("subnet6", network.subnet6),
                     ("gateway6", network.gateway6),
                     ("dns", Some(network.dns.join(" "))),
+                    ("security_groups", Some(network.security_groups.join(" "))),
                 ]);
+            }
+            Scope::Object(Tab::FIREWALL) => {
+                subject.project = visit.data.security_group(name).await?.0.project
             }
             Scope::Object(Tab::PROJECTS) => subject.show_project(visit.data.project(name).await?),
             Scope::Cluster(Tab::INSTANCES) => {

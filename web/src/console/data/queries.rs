@@ -8,12 +8,13 @@ use muster_core::search::Search;
 use muster_proto::{
     transport::Role,
     v1::{
-        ClusterInfo, ExportInfo, FindExportsRequest, FindInstancesRequest, FindInstancesResponse,
-        FindJobsRequest, GetClusterRequest, GetJobRequest, GroupInfo, InstanceInfo, Job, JobStatus,
-        ListAccessRequest, ListAccessResponse, ListExportsRequest, ListGroupsRequest, ListInstancesRequest,
-        ListJobsRequest, ListNetworksRequest, ListNodesRequest, ListProjectsRequest,
-        ListRemoteBackupsRequest, ListSchedulesRequest, NetworkInfo, NodeInfo, OffsiteStatus, ProjectInfo,
-        RemoteBackups, ScheduleInfo, SearchAuditRequest, SearchAuditResponse, SummarizeRequest,
+        ClusterInfo, ConnectionVerdict, ExplainConnectionRequest, ExportInfo, FindExportsRequest,
+        FindInstancesRequest, FindInstancesResponse, FindJobsRequest, GetClusterRequest, GetJobRequest,
+        GroupInfo, InstanceInfo, Job, JobStatus, ListAccessRequest, ListAccessResponse, ListExportsRequest,
+        ListGroupsRequest, ListInstancesRequest, ListJobsRequest, ListNetworksRequest, ListNodesRequest,
+        ListProjectsRequest, ListRemoteBackupsRequest, ListSchedulesRequest, ListSecurityGroupsRequest,
+        ListSecurityGroupsResponse, NetworkInfo, NodeInfo, OffsiteStatus, ProjectInfo, RemoteBackups,
+        ScheduleInfo, SearchAuditRequest, SearchAuditResponse, SecurityGroupInfo, SummarizeRequest,
     },
 };
 use tonic::{Code, Response, Status};
@@ -315,6 +316,35 @@ impl Source {
 
     pub(crate) async fn network(&self, name: &str) -> Result<NetworkInfo, Refusal> {
         only(self.list_networks(vec![name.to_owned()]).await)
+    }
+
+    /// Lists security groups, with the counters of a named one.
+    pub(crate) async fn security_groups(
+        &self,
+        name: Option<&str>,
+    ) -> Result<ListSecurityGroupsResponse, Status> {
+        let request = ListSecurityGroupsRequest {
+            names: Vec::from_iter(name.map(str::to_owned)),
+            counters: name.is_some(),
+        };
+        query(&self.master, request, async |master, it| master.firewall().list_security_groups(it).await)
+            .await
+    }
+
+    /// Returns a security group, and warnings about its counters.
+    pub(crate) async fn security_group(
+        &self,
+        name: &str,
+    ) -> Result<(SecurityGroupInfo, Vec<String>), Refusal> {
+        let listed = self.security_groups(Some(name)).await;
+        only(listed.map(|it| it.groups.into_iter().zip([it.warnings]).collect()))
+    }
+
+    pub(crate) async fn explain_connection(
+        &self,
+        request: ExplainConnectionRequest,
+    ) -> Result<ConnectionVerdict, Status> {
+        query(&self.master, request, async |master, it| master.firewall().explain_connection(it).await).await
     }
 }
 

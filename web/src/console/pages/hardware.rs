@@ -14,7 +14,7 @@ use crate::console::{
         instances::{MODIFY, REBOOT, is_protected},
     },
     request::PageRequest,
-    ui::{Severity, badge, link, message, name, section, table, words},
+    ui::{Severity, badge, link, links, message, name, section, table, words},
 };
 
 fn changes(instance: &InstanceInfo) -> impl Iterator<Item = &PendingChange> {
@@ -87,7 +87,9 @@ pub(super) fn nics(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     let rows = instance.nics.iter().enumerate().map(|(index, nic)| {
         let (index, device) = (index.to_string(), &[("device", nic.uuid.as_str())]);
         let mut params = resolved::<NicParams>(&nic.params).to_map();
-        let is_isolated = params.remove("restrict").is_some_and(|it| it == "True");
+        let groups = params.remove("security_groups").unwrap_or_default();
+let groups = Vec::from_iter(groups.split_terminator('+').map(str::to_owned));
+let is_isolated = params.remove("restrict").is_some_and(|it| it == "True");
         let mode = match params.remove("mode").filter(|mode| mode != "user") {
             Some(mode) => mode,
             None if is_isolated => "isolated".to_owned(),
@@ -101,7 +103,7 @@ pub(super) fn nics(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
             name(&nic.mac),
             nic.ip.as_ref().map(name).unwrap_or_default(),
             nic.network.as_ref().map(|network| link("networks", network)).unwrap_or_default(),
-            html! { (params.join(", ")) },
+            html! { (params.join(", ")) @if let Some(groups) = links("firewall", &groups) { ", security groups " (groups) } },
             html! {
                 (devices::EDIT_NIC.button_with(visit, &instance.name, "Edit", device))
                 (devices::REMOVE_NIC.button_with(visit, &instance.name, "Remove", device))

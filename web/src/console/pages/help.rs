@@ -28,6 +28,7 @@ const PAGES: &[Embedded] = manual! {
     "balancing" => "guests/balancing",
     "boot" => "guests/boot",
     "console-pages" => "monitoring/web-console",
+    "firewall" => "guests/firewall",
     "hooks/policy" => "hooks/policy",
     "hooks/writing" => "hooks/writing",
     "images" => "guests/images",

@@ -189,6 +189,7 @@ fn object(job: &Job) -> Option<Markup> {
         ("INSTANCE", "instances"),
         ("NODE", "nodes"),
         ("NETWORK", "networks"),
+        ("SECURITY_GROUP", "firewall"),
         ("STORAGE", "pools"),
         ("BACKUP", "backups"),
         ("PROJECT", "projects"),

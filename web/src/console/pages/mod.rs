@@ -5,6 +5,7 @@ mod attention;
 pub(crate) mod audit;
 mod backups;
 mod balance;
+mod firewall;
 mod hardware;
 pub(super) mod help;
 mod hooks;

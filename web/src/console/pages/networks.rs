@@ -9,8 +9,8 @@ use crate::{
         actions::networks::{ADD, CONNECT, DISCONNECT, MODIFY, REMOVE},
         request::PageRequest,
         ui::{
-            Column, List, Order, Page, Severity, Tab, badge, facts, link, message, name, section, table,
-            text, title,
+            Column, List, Order, Page, Severity, Tab, badge, facts, link, links, message, name, section,
+            table, text, title,
         },
     },
 };
@@ -78,6 +78,7 @@ pub(super) async fn page(visit: &PageRequest, wanted: &str) -> Result<Page, Refu
         ("Reserved", (!network.reserved.is_empty()).then(|| message(&network.reserved.join(", ")))),
         ("Name servers", text(network.dns.join(", "))),
         ("Spoof filter", text(if network.spoof_filter { "on" } else { "off" })),
+        ("Security groups", links("firewall", &network.security_groups)),
         ("MAC prefix", text(network.mac_prefix())),
         ("Tags", text(network.tags.join(", "))),
     ]);

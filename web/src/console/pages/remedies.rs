@@ -45,6 +45,7 @@ fn by_code(code: VerifyCode) -> Fix {
         | Code::InstanceDrill
         | Code::InstanceUpload
         | Code::InstanceVerify => Fix::Open(Tab::BACKUPS),
+        Code::InstanceFirewall => Fix::Open(Tab::FIREWALL),
         Code::ClusterImage => Fix::Open(Tab::IMAGES),
         Code::ClusterRecovery | Code::ClusterRoll | Code::ClusterWatcher | Code::NodeRecovery => {
             Fix::Open(Tab::MAINTENANCE)
@@ -67,7 +68,6 @@ fn by_code(code: VerifyCode) -> Fix {
         | Code::NodeCopy
         | Code::NodeEpoch
         | Code::NodeFilter
-        | Code::InstanceFirewall
         | Code::NodeFirewall
         | Code::NodeHookBacklog
         | Code::NodeHookSet

@@ -8,8 +8,8 @@ use muster_client::Master;
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{
-    access, audit, backups, balance, help, hooks, images, instance, instances, job, jobs, maintenance,
-    networks, nodes, notifications, overview, pools, problems, projects, search, silences,
+    access, audit, backups, balance, firewall, help, hooks, images, instance, instances, job, jobs,
+    maintenance, networks, nodes, notifications, overview, pools, problems, projects, search, silences,
 };
 use crate::{
     answer::Refusal,
@@ -88,6 +88,8 @@ fn route<'a>(visit: &'a PageRequest, path: &'a [&'a str]) -> BoxFuture<'a, Resul
         ["nodes", name] => nodes::page(visit, name).boxed(),
         ["networks"] => networks::list(visit).boxed(),
         ["networks", name] => networks::page(visit, name).boxed(),
+        ["firewall"] => firewall::list(visit).boxed(),
+        ["firewall", name] => firewall::page(visit, name).boxed(),
         ["pools"] => pools::list(visit).map(Ok).boxed(),
         ["pools", name] => pools::page(visit, name).map(Ok).boxed(),
         ["images"] => images::page(visit).boxed(),

@@ -27,6 +27,7 @@ impl Tab {
     pub(crate) const INSTANCES: Tab = Tab { title: "Instances", path: "/console/instances" };
     pub(crate) const NODES: Tab = Tab { title: "Nodes", path: "/console/nodes" };
     pub(crate) const NETWORKS: Tab = Tab { title: "Networks", path: "/console/networks" };
+    pub(crate) const FIREWALL: Tab = Tab { title: "Firewall", path: "/console/firewall" };
     pub(crate) const POOLS: Tab = Tab { title: "Storage", path: "/console/pools" };
     pub(crate) const IMAGES: Tab = Tab { title: "Images", path: "/console/images" };
     pub(crate) const BACKUPS: Tab = Tab { title: "Backups", path: "/console/backups" };
@@ -59,6 +60,7 @@ impl Tab {
             Tab::SEARCH => "console-pages#search",
             Tab::NODES => "nodes",
             Tab::NETWORKS => "networks",
+            Tab::FIREWALL => "firewall",
             Tab::POOLS => "pools",
             Tab::IMAGES => "images",
             Tab::BACKUPS => "instance-backups",
@@ -85,12 +87,13 @@ impl Tab {
     }
 }
 
-const NAVIGATION: [Tab; 16] = [
+const NAVIGATION: [Tab; 17] = [
     Tab::OVERVIEW,
     Tab::PROBLEMS,
     Tab::INSTANCES,
     Tab::NODES,
     Tab::NETWORKS,
+    Tab::FIREWALL,
     Tab::POOLS,
     Tab::IMAGES,
     Tab::BACKUPS,
