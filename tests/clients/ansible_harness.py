@@ -31,7 +31,7 @@ class Controller:
             run([sys.executable, "-m", "venv", programs.parent])
         self.env["PATH"] = f"{programs}:{os.environ['PATH']}"
         run(script, cwd=copy_checkout(home / "checkout"), env=self.env)
-        for name in "guests.yml", "snapshot.yml", "site.yml", "muster.yml":
+        for name in "guests.yml", "snapshot.yml", "site.yml", "firewall.yml", "muster.yml":
             (home / name).write_text(code_block("automation/ansible.md", f"# {name}"))
 
     def run(self, command, env, exits=0):

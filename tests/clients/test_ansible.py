@@ -149,9 +149,28 @@ def test_ansible_doc_matches_the_options(ansible, monkeypatch):
         return {name: [option.get(key) for key in keys] for name, option in options.items()}
 
     monkeypatch.syspath_prepend(ansible.home / "ansible/collections")
-    plugins, names = "ansible_collections.muster.cluster.plugins", ["image", "instance", "network", "snapshot"]
+    plugins, names = "ansible_collections.muster.cluster.plugins", ["image", "instance", "network", "security_group", "snapshot"]
     docs = json.loads(ansible.run(["ansible-doc", "--json", *(f"muster.cluster.{name}" for name in names)], {}).stdout)
     common = runpy.run_module(f"{plugins}.module_utils.task")["COMMON_OPTIONS"]
     for name in names:
         options = common | runpy.run_module(f"{plugins}.modules.{name}")["OPTIONS"]
         assert essentials(docs[f"muster.cluster.{name}"]["doc"]["options"]) == essentials(options)
+
+
+def test_the_manuals_security_group_converges_and_is_attached(cluster, ansible):
+    shop = cluster.team("shop")
+    assert "changed=1" in ansible.run("ansible-playbook firewall.yml", shop).stdout
+    rules = ["out any to any", "in tcp/443,80 from any"]
+    nic = {"mode": "routed", "ip": "203.0.113.7", "security_groups": "shop.web"}
+    results = ansible.play(
+        cluster.env,
+        ("security_group", {"name": "shop.web", "rules": rules}),
+        ("security_group", {"name": "shop.web", "rules": ["in tcp/http from any"]}),
+        guest("walled", project="shop", nics=[nic]),
+        guest("walled", project="shop", nics=[nic]),
+        ("security_group", {"name": "shop.web", "state": "absent"}),
+        guest("walled", state="absent", allow_data_loss=True),
+        ("security_group", {"name": "shop.web", "state": "absent"}),
+    )
+    assert outcomes(results) == ["ok", "invalid_argument",  "changed", "ok", "in_use", "changed", "changed"]
+    assert results[0]["security_group"]["rules"] == ["in tcp/80,443 from any", "out any to any"]

@@ -615,3 +615,30 @@ def test_an_unchanged_plan_makes_one_call_per_instance(tofu, cluster):
         tofu.env["MUSTER_SOCKET"] = relay.socket
         tofu.assert_empty_plan()
     assert Counter(relay.calls) == {"GetCluster": 1, "PlanChange": count}
+
+
+def test_the_manuals_advice_replaces_a_security_group_that_is_in_use(tofu, cluster):
+    def groups(name, ports):
+        tofu.write(f"""
+            resource "muster_security_group" "web" {{
+              name  = "{name}"
+              rules = ["out any to any", "in tcp/{ports} from any"]
+              lifecycle {{ create_before_destroy = true }}
+            }}
+            resource "muster_network" "lan" {{
+              name            = "lan"
+              subnet          = "192.0.2.0/24"
+              security_groups = [muster_security_group.web.name]
+            }}""")
+        tofu(APPLY)
+        tofu.assert_empty_plan()
+        return [(it["name"], it["networks"]) for it in cluster.query("firewall list")]
+
+    nic = {"mode": "routed", "ip": "203.0.113.5", "security_groups": "${muster_security_group.web.name}"}
+    tofu.guest(nics=[nic], allow_data_loss=True)
+    assert groups("web", "443,80") == groups("web", "22") == [("web", ["lan"])]
+    cluster.gnt("firewall modify --add-rule 'in icmp from any' web")
+    assert '"in icmp from any"' in tofu("plan -detailed-exitcode", exits=2)
+    assert groups("front", "22") == [("front", ["lan"])]
+    tofu(DESTROY)
+    assert cluster.query("firewall list") == []

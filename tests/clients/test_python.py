@@ -211,3 +211,20 @@ def test_a_bad_description_is_explained(admin, fields, message):
 def test_bad_settings_are_explained(arguments, message):
     with pytest.raises(muster.UsageError, match=message):
         muster.connect(**arguments)
+
+
+def test_a_team_manages_its_security_groups(admin, shop):
+    def apply(*rules):
+        return shop.apply(shop.plan_security_group({"name": "shop.db", "rules": rules}))
+
+    assert apply("in tcp/5432 from 198.51.100.0/24") and not apply("in tcp/5432 from 198.51.100.0/24")
+    nic = {"mode": "routed", "ip": "203.0.113.5", "security_groups": "shop.db"}
+    admin.apply(admin.plan_instance(guest("walled", project="shop", nics=[nic])))
+    assert shop.explain_connection("198.51.100.1", "walled", "tcp/5432").passes
+    assert apply("in tcp/22 from any")
+    assert not shop.explain_connection("198.51.100.1", "walled", "tcp/5432").passes
+    [group] = shop.security_groups(counters=True)
+    assert ([it.text for it in group.rules], group.members[0].instance) == (["in tcp/22 from any"], "walled")
+    admin.apply(admin.plan_instance({"name": "walled"}, absent=True, allow_data_loss=True))
+    shop.apply(shop.plan_security_group({"name": "shop.db"}, absent=True))
+    assert admin.security_groups() == []

@@ -1,3 +1,3 @@
 requires_ansible: ">=2.19.0"
 action_groups:
-  all: [image, instance, network, snapshot]
+  all: [image, instance, network, security_group, snapshot]

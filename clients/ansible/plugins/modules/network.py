@@ -39,6 +39,10 @@ options:
   spoof_filter:
     description: Whether to drop spoofed frames from its instances.
     type: bool
+  security_groups:
+    description: All security groups that its NICs get from it.
+    type: list
+    elements: str
   reserved:
     description: All addresses that no instance should get.
     type: list
@@ -86,6 +90,7 @@ OPTIONS = {
     "mac_prefix": {"type": "str"},
     "dns": {"type": "list", "elements": "str"},
     "spoof_filter": {"type": "bool"},
+    "security_groups": {"type": "list", "elements": "str"},
     "reserved": {"type": "list", "elements": "str"},
     "tags": {"type": "list", "elements": "str"},
     "connections": {"type": "list", "elements": "dict"},

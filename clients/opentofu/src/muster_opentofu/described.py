@@ -1,4 +1,4 @@
-"""The life cycle of instances and networks, whose changes the master plans from a description."""
+"""The life cycle of instances, networks and security groups, whose changes the master plans from a description."""
 
 from abc import abstractmethod
 from collections.abc import Collection

@@ -75,7 +75,7 @@ class Instance(Described):
         }
 
     def may_pass_later(self, plan: v1.ChangePlan, refusal: muster.Refused) -> bool:
-        return refusal.reason == "not_found" and refusal.object_kind in ("network", "image")
+        return refusal.reason == "not_found" and refusal.object_kind in ("network", "image", "security_group")
 
     def plan_update(self, prior: State, config: State) -> State:
         planned = super().plan_update(prior, config)

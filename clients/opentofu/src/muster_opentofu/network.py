@@ -23,6 +23,7 @@ class Network(Described):
         field("mac_prefix", String(), "The prefix of generated MAC addresses, or `none`."),
         field("dns", List(String()), "Name servers."),
         field("spoof_filter", Bool(), "Whether to drop spoofed frames from its instances."),
+        field("security_groups", Set(String()), "All security groups that its NICs get from it."),
         field("reserved", Set(String()), "Addresses that no instance gets."),
         field("tags", Set(String()), "All tags."),
         field("connections", List(Map(String())), "All connections, with the keys group, mode, link and vlan."),
@@ -39,4 +40,6 @@ class Network(Described):
         return muster.describe(plan.current_network) | {"id": plan.network.uuid, "serial": plan.network.serial}
 
     def may_pass_later(self, plan: v1.ChangePlan, refusal: muster.Refused) -> bool:
-        return plan.action == "delete" and refusal.reason == "in_use"
+        if plan.action == "delete":
+            return refusal.reason == "in_use"
+        return (refusal.reason, refusal.object_kind) == ("not_found", "security_group")

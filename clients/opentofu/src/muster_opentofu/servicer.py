@@ -20,9 +20,10 @@ from .instance import Instance
 from .network import Network
 from .provider import Provider
 from .resource import PartialFailure, Resource
+from .security_group import SecurityGroup
 from .values import State, decode, without_nulls
 
-KINDS: list[type[Resource]] = [Image, Instance, Network]
+KINDS: list[type[Resource]] = [Image, Instance, Network, SecurityGroup]
 RESOURCES = {f"muster_{resource.kind}": resource for resource in KINDS}
 
 

@@ -64,6 +64,16 @@ class Client:
         """Lists the networks that the caller may use."""
         return list(self.query(v1.QueryService.ListNetworks, v1.ListNetworksRequest()).networks)
 
+    def security_groups(self, *, counters: bool = False) -> list[v1.SecurityGroupInfo]:
+        """Lists the security groups that the caller may see, optionally with the counters of their rules."""
+        request = v1.ListSecurityGroupsRequest(counters=counters)
+        return list(self.query(v1.FirewallService.ListSecurityGroups, request).groups)
+
+    def explain_connection(self, source: str, destination: str, service: str) -> v1.ConnectionVerdict:
+        """Asks whether the firewall lets a service such as `tcp/22` pass. Each end is an instance or an IP address."""
+        request = v1.ExplainConnectionRequest(source=source, destination=destination, service=service)
+        return self.query(v1.FirewallService.ExplainConnection, request)
+
     def images(self) -> list[v1.OsImage]:
         """Lists the uploaded images that the caller may use."""
         return list(self.query(v1.QueryService.ListNodeOses, v1.ListNodeOsesRequest()).images)
@@ -100,6 +110,13 @@ class Client:
         change = v1.NetworkApply(description=to_message(v1.NetworkDescription, description), absent=absent)
         return self.query(v1.DesiredStateService.PlanChange, v1.PlanChangeRequest(network=change, uuid=uuid))
 
+    def plan_security_group(
+        self, description: Mapping[str, object], *, absent: bool = False, uuid: str | None = None
+    ) -> v1.ChangePlan:
+        """Has the master compare a security group with a description."""
+        change = v1.SecurityGroupApply(description=to_message(v1.SecurityGroupDescription, description), absent=absent)
+        return self.query(v1.DesiredStateService.PlanChange, v1.PlanChangeRequest(security_group=change, uuid=uuid))
+
     def apply(
         self,
         plan: v1.ChangePlan,
@@ -131,7 +148,7 @@ class Client:
     ) -> int:
         """Submits an operation such as `v1.InstanceStart`, or a `v1.SubmitRequest`, and returns the durable job's ID.
 
-        `serial` and `uuid` are preconditions on the instance or network.
+        `serial` and `uuid` are preconditions on the instance, network or security group.
         """
         request = _jobs.new_request(
             operation, dry_run=dry_run, reason=reason, serial=serial, uuid=uuid, request_id=request_id

@@ -6,11 +6,11 @@ from typing import Any, TypeVar
 from muster import v1
 from muster._errors import UsageError
 
-Description = TypeVar("Description", v1.InstanceDescription, v1.NetworkDescription)
+Description = TypeVar("Description", v1.InstanceDescription, v1.NetworkDescription, v1.SecurityGroupDescription)
 
 
-def describe(description: v1.InstanceDescription | v1.NetworkDescription) -> dict[str, Any]:
-    """Returns the fields that are set, in the form that `plan_instance` and `plan_network` take."""
+def describe(description: v1.InstanceDescription | v1.NetworkDescription | v1.SecurityGroupDescription) -> dict[str, Any]:
+    """Returns the fields that are set, in the form that the `plan_*` methods take."""
     return {field.name: _plain(value) for field, value in description.ListFields()}
 
 
