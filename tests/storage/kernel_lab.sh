@@ -1,7 +1,7 @@
 #!/bin/sh
-# Runs a command under Debian's own kernel, for a machine whose kernel lacks vhost-net or VLAN filtering. QEMU emulates the
-# host, with AMD SVM so that it has KVM. The host sees this machine's files. Its writes stay in its memory, and it has no
-# network but loopback.
+# Runs a command under Debian's own kernel, for a machine whose kernel lacks vhost-net, VLAN filtering or connection
+# tracking in bridges. QEMU emulates the host, with AMD SVM so that it has KVM. The host sees this machine's files. Its writes
+# stay in its memory, and it has no network but loopback.
 #
 #   kernel_lab.sh                            unpacks the kernel into tests/.cache/kernel; nothing is installed
 #   kernel_lab.sh DIR COMMAND [ARGUMENT...]  also runs the command, and succeeds if that does
@@ -24,7 +24,9 @@ cp "$(find "$cache" -path '*/bin/busybox')" "$stage/bin/"
 modules=$(find "$cache" -path '*/lib/modules/*' -prune)
 mkdir "$stage/lib/modules/${modules##*/}"
 (cd "$modules" && cp -R --parents kernel/drivers/virtio kernel/drivers/vhost kernel/drivers/net/t[au][pn].ko* kernel/fs/9p \
-    kernel/fs/netfs kernel/fs/overlayfs kernel/net/9p kernel/net/802 kernel/net/llc kernel/net/bridge/bridge.ko* \
+    kernel/fs/netfs kernel/fs/overlayfs kernel/net/9p kernel/net/802 kernel/net/llc kernel/net/bridge \
+    kernel/net/netfilter/nf* kernel/net/ipv4/netfilter/nf* kernel/net/ipv6/netfilter/nf* kernel/net/ipv?/*udp_tunnel.ko* \
+    kernel/drivers/net/veth.ko* kernel/drivers/net/vxlan kernel/lib/libcrc32c.ko* kernel/crypto/crc32c* \
     kernel/arch/x86/kvm kernel/virt kernel/drivers/crypto/ccp kernel/drivers/char/hw_random "$stage/lib/modules/${modules##*/}")
 [ ! -d "$modules/kernel/fs/fscache" ] || cp -R "$modules/kernel/fs/fscache" "$stage/lib/modules/${modules##*/}"
 
@@ -39,11 +41,16 @@ mount -t tmpfs none /memory
 mkdir /memory/upper /memory/work
 mount -t overlay -o lowerdir=/host,upperdir=/memory/upper,workdir=/memory/work none /root
 cp /second /root/
+# The kernel loads the modules of nftables when a rule needs them, as on any host.
+mkdir -p /root/lab /root/lib/modules
+cp -R /lib/modules/* /root/lib/modules/
+cp /bin/busybox /root/lab/modprobe
 exec switch_root /root /bin/sh /second
 END
 cat >"$stage/second" <<END
-export PATH=/usr/sbin:/usr/bin MUSTER_LAB=/tmp
+export PATH=/usr/sbin:/usr/bin MUSTER_LAB=/tmp ${MUSTER_SEED:+MUSTER_SEED=$MUSTER_SEED}
 mount -t proc none /proc; mount -t sysfs none /sys; mount -t devtmpfs none /dev; mount -t tmpfs none /run
+echo /lab/modprobe >/proc/sys/kernel/modprobe
 mkdir /dev/pts /dev/shm; mount -t devpts none /dev/pts; ln -s /proc/self/fd /dev/fd
 # There is no udev to set this, and guests do not run as root.
 chmod 666 /dev/kvm
