@@ -19,6 +19,7 @@ mod data_paths;
 mod debian;
 mod diagnostics;
 mod failover;
+mod firewall;
 mod guest_access;
 mod guest_metrics;
 mod guest_setup;

@@ -4,7 +4,7 @@
 mod frames;
 mod spoof_filter;
 mod spoof_filter_teams;
-mod wire;
+pub(crate) mod wire;
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
@@ -16,8 +16,12 @@ use crate::harness::{
 
 const BRIDGE: &str = "ip link add br0 type bridge; ip link set br0 up";
 
+/// These affect only the cluster's mount namespace.
+pub(crate) const BREAK_NFT: &str = "mount --bind /bin/false $(command -v nft)";
+pub(crate) const REPAIR_NFT: &str = "umount --lazy $(command -v nft)";
+
 /// Whether this user may make networks.
-fn may_make_networks() -> bool {
+pub(crate) fn may_make_networks() -> bool {
     let mut command = Command::new("unshare");
     command.args(["--mount", "--net", "sh", "-c", "ip link add br0 type bridge && test -c /dev/net/tun"]);
     command.output().is_ok_and(|output| output.status.success())
@@ -33,15 +37,15 @@ fn entering(cluster: &Cluster) -> Command {
 
 /// Runs a shell command in the cluster's network, and returns its output.
 #[track_caller]
-fn on_node(cluster: &Cluster, line: &str) -> String {
+pub(crate) fn on_node(cluster: &Cluster, line: &str) -> String {
     let mut command = entering(cluster);
     command.args(["sh", "-ec", line]);
     run(command).exits(0).stdout
 }
 
-/// Kills or starts the daemon of node1, within the cluster's namespaces.
-fn control_node1(cluster: &Cluster, verb: &str) {
-    let (inner, mut command) = (cluster.devcluster_command(&[verb, "node1"]), entering(cluster));
+/// Kills or starts a daemon, within the cluster's namespaces.
+pub(crate) fn control(cluster: &Cluster, verb: &str, daemon: &str) {
+    let (inner, mut command) = (cluster.devcluster_command(&[verb, daemon]), entering(cluster));
     command.arg(inner.get_program()).args(inner.get_args());
     run(command).exits(0);
 }
@@ -222,7 +226,7 @@ fn the_site_script_sets_up_the_tap_device_instead() {
     let config = cluster.node_dir(1).join("noded.toml");
     fs::write(&config, fs::read_to_string(&config).unwrap() + &format!("tap_script = {script:?}\n")).unwrap();
     for verb in ["kill", "start"] {
-        control_node1(&cluster, verb);
+        control(&cluster, verb, "node1");
     }
     let write = |body: &str, mode| {
         fs::write(&script, format!("#!/bin/sh\n{body}\n")).unwrap();

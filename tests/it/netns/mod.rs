@@ -5,12 +5,15 @@
 
 mod address;
 mod cuts;
+mod firewall;
 mod forced;
 mod freezes;
 mod gone;
 mod hosts;
 mod majority;
 mod network;
+mod private_network;
+mod probe;
 mod random;
 
 mod roll;

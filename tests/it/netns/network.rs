@@ -5,10 +5,16 @@
 
 use std::fs;
 use std::io::{Read, Write};
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 
-use rustix::process::Pid;
+use rustix::{
+    process::Pid,
+    thread::{LinkNameSpaceType, move_into_link_name_space},
+};
+
+use crate::harness::cluster::run;
 
 /// First three numbers of the hosts' addresses; no other cluster has them, since each has a network of its own.
 pub(super) const NET: &str = "10.64.0";
@@ -148,6 +154,22 @@ impl Network {
         there.arg(format!("--net={}", self.path(host).display()));
         there.arg(command.get_program()).args(command.get_args());
         there
+    }
+
+    /// Runs a shell script on a host, and returns its output.
+    #[track_caller]
+    pub(super) fn sh(&self, host: u32, script: &str) -> String {
+        run(self.on_host(host, Command::new("sh").args(["-ec", script]))).exits(0).stdout
+    }
+
+    /// Calls a function on a host. The sockets that it makes stay there.
+    pub(super) fn within<T: Send>(&self, host: u32, work: impl FnOnce() -> T + Send) -> T {
+        let namespace = fs::File::open(self.path(host)).unwrap();
+        let enter = || {
+            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+            work()
+        };
+        std::thread::scope(|scope| scope.spawn(enter).join().unwrap())
     }
 
     /// Gives a host another network device, which leads nowhere.

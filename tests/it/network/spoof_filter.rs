@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 
 use super::{
-    control_node1,
+    BREAK_NFT, REPAIR_NFT, control,
     frames::{self, ALLOWED, FOREIGN, MAC, NIC, OWN, Passes},
     may_make_networks, on_node, taps,
     wire::{Neighbour, Tap},
@@ -18,9 +18,6 @@ use crate::harness::{
 const BRIDGE: &str = "ip link add br0 type bridge mcast_snooping 0; ip link set br0 up
     for it in /proc/sys/net/bridge/bridge-nf-call-* /proc/sys/net/ipv4/conf/*/rp_filter; do [ ! -e $it ] || echo 0 >$it; done";
 const ADD: &str = "instance add -t diskless -m 64M -o none -H nic_type=e1000";
-/// These affect only the cluster's mount namespace.
-const BREAK_NFT: &str = "mount --bind /bin/false $(command -v nft)";
-const REPAIR_NFT: &str = "umount --lazy $(command -v nft)";
 
 /// Starts two nodes with the filtered network `lan`.
 fn filtered_cluster() -> Option<(Cluster, Neighbour)> {
@@ -97,12 +94,12 @@ fn a_flush_or_a_restart_of_the_daemon_opens_no_gap() {
             chains() == 4 && tables(&cluster).lines().filter(|it| !it.contains("owned")).count() == 2
         });
     }
-    control_node1(&cluster, "kill");
+    control(&cluster, "kill", "node1");
     wait_for("the owned table ends with its daemon", || !tables(&cluster).contains("node1-owned"));
     is_filtered();
 
     on_node(&cluster, &format!("nft delete table netdev muster-node1; {BREAK_NFT}"));
-    control_node1(&cluster, "start");
+    control(&cluster, "start", "node1");
     let verify = || cluster.gnt("cluster verify");
     wait_for("verify reports the failure", || verify().stdout.contains("node1: ENODEFILTER"));
     verify().exits(1).says(&["guests may be unfiltered"]);
@@ -140,8 +137,8 @@ fn a_trunk_is_filtered_before_the_site_script_connects_it() {
     fs::write(&script, body).unwrap();
     fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).unwrap();
     fs::write(&config, fs::read_to_string(&config).unwrap() + &format!("tap_script = {script:?}\n")).unwrap();
-    control_node1(&cluster, "kill");
-    control_node1(&cluster, "start");
+    control(&cluster, "kill", "node1");
+    control(&cluster, "start", "node1");
     cluster
         .ok(&format!("{ADD} -n node1 --net 0:mac=aa:00:00:00:00:01,vlan=:20,spoof_filter=true web1"))
         .says(&["NIC 0 has no IP address"]);

@@ -29,11 +29,11 @@ use crate::harness::{
 const ALL_PROTOCOLS: u16 = 3;
 
 /// A copy of QEMU's descriptor of a tap device, through which the test sends as the guest would.
-pub(super) struct Tap(File);
+pub(crate) struct Tap(File);
 
 impl Tap {
     /// Opens the device of an instance's only NIC, which must be an e1000: virtio changes the length of the header.
-    pub(super) fn of(cluster: &Cluster, node: u32, instance: &str) -> Self {
+    pub(crate) fn of(cluster: &Cluster, node: u32, instance: &str) -> Self {
         let qemu = pid(cluster, node, instance);
         let mut files = fs::read_dir(format!("/proc/{}/fd", qemu.as_raw_nonzero())).unwrap().flatten();
         let tap =
@@ -43,7 +43,14 @@ impl Tap {
         Tap(pidfd_getfd(process, number, PidfdGetfdFlags::empty()).unwrap().into())
     }
 
-    pub(super) fn send(&self, destination: [u8; 6], rest: &[u8]) {
+    /// Returns a frame that waits for the guest. QEMU stops reading while the guest has no driver.
+    pub(crate) fn receive(&self) -> Option<Vec<u8>> {
+        let mut frame = [0; 2048];
+        let length = (&self.0).read(&mut frame).ok()?;
+        Some(frame[10..length].to_vec())
+    }
+
+    pub(crate) fn send(&self, destination: [u8; 6], rest: &[u8]) {
         (&self.0).write_all(&[&[0; 10][..], &destination, rest].concat()).unwrap();
     }
 }

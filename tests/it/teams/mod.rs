@@ -20,7 +20,7 @@ const ADD: &str = "instance add -t file -s 1M -m 64M -o none --no-start";
 /// The holder of an API token.
 pub(crate) struct Member<'a> {
     cluster: &'a Cluster,
-    token: String,
+    pub(crate) token: String,
 }
 
 impl<'a> Member<'a> {

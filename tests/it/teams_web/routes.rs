@@ -8,6 +8,7 @@ use super::{
     two_teams,
 };
 use crate::{
+    firewall::quoted,
     harness::cluster::{Cluster, devcluster_program, run},
     web::{Web, serve, viewers::serve_with_viewers},
 };
@@ -53,6 +54,7 @@ impl Rule {
             ("instances", "redvm"),
             ("backups", "redvm"),
             ("networks", "rednet"),
+            ("firewall", "redteam.web"),
             ("projects", "redteam"),
             ("jobs", &job.to_string()),
             ("nodes", "node2"),
@@ -113,9 +115,11 @@ fn leaks(user: &str, request: &str, reply: &Reply) -> Vec<String> {
     markers.filter(|marker| reply.text.contains(marker) && !request.contains(marker)).collect()
 }
 
-/// Gives each team a snapshot and a backup.
+/// Gives each team a snapshot, a backup and a security group.
 fn add_history(cluster: &Cluster) {
     for team in ["blue", "red"] {
+        quoted(cluster, &format!("firewall add {team}team.web --rule 'out any to any'")).exits(0);
+        cluster.ok(&format!("instance modify --net 0:security_groups={team}team.web {team}vm"));
         cluster.ok(&format!("instance snapshot create {team}vm {team}snap"));
         cluster.ok(&format!("backup export -n node2 --incremental --reason {team}reason {team}vm"));
     }
@@ -221,6 +225,9 @@ fn a_project_operator_has_buttons_for_that_project_and_no_dead_link() {
             ("instances/redvm/reboot", true),
             ("backups/redvm/restore", true),
             ("new-token", true),
+            ("firewall/redteam.web/add-rules", true),
+            ("firewall/blueteam.web", sees_cluster),
+            ("firewall/blueteam.web/add-rules", false),
             ("nodes/node1", sees_cluster),
             ("instances/bluevm", sees_cluster),
             ("instances/bluevm/reboot", false),
