@@ -10,6 +10,7 @@ mod claims;
 mod drive;
 mod enrolment;
 mod filters;
+mod firewall;
 mod frames;
 mod ganeti;
 mod ganeti_exports;
@@ -65,7 +66,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 35] = [
+pub const TARGETS: [Target; 36] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "claims", read: claims::read, seeds: claims::seeds },
@@ -77,6 +78,7 @@ pub const TARGETS: [Target; 35] = [
     Target { name: "ganeti-exports", read: ganeti_exports::read, seeds: ganeti_exports::seeds },
     Target { name: "group", read: group::read, seeds: group::seeds },
     Target { name: "guest-input", read: guest_input::read, seeds: guest_input::seeds },
+    Target { name: "firewall", read: firewall::read, seeds: firewall::seeds },
     Target { name: "guest-stores", read: guest_stores::read, seeds: guest_stores::seeds },
     Target { name: "hosts", read: hosts::read, seeds: hosts::seeds },
     Target { name: "image-archives", read: image_archives::read, seeds: image_archives::seeds },
