@@ -4,6 +4,7 @@ To add an action, write a function with `@ACTIONS.entry`. It gets the instance, 
 master's description of it. Set `may_boot` before a job that may stop the guest.
 """
 
+import firewall
 import tpm
 import writer
 from cluster import FALLIBLE, PROJECTS
@@ -42,7 +43,8 @@ async def register(soak, name, content):
 def hardware(tag):
     """Returns the options that give a guest the machine for the writer with this tag."""
     # The BIOS needs ten times the CPU time for a write to a virtio disk.
-    options = f"-H machine_version={'q35' if tag % 4 == 1 else 'pc,disk_type=ide'} -m 16 --no-nics"
+    options = f"-H machine_version={'q35' if tag % 4 == 1 else 'pc,disk_type=ide'} -m 16"
+    options += " --net 0:network=lan,ip=pool" if tag % 3 == 1 else " --no-nics"
     options += " -H tpm=true,accel=tcg" if tpm.is_used(tag) else ""
     return options + (" -B memory_ceiling=1G,vcpus_ceiling=2 -H balloon=true" if tag % 3 == 0 else "")
 
@@ -346,6 +348,14 @@ async def adjust(soak, instance, _info):
     """Limits a disk, or adds memory and a vCPU, which the guest ignores and later migrations must carry."""
     changes = ["--disk 0:iops_limit=20", "--disk 0:iops_limit=0,bandwidth_limit=1", "-B maxmem=144", "-B vcpus=2"]
     await soak.jobs.run(f"instance modify {instance.random.choice(changes)} {instance.name}")
+
+
+@ACTIONS.entry(2)
+async def change_firewall(soak, instance, _info):
+    """Opens or closes a port. A node that is down misses the change, and must catch up."""
+    port = instance.random.randrange(81, 85)
+    verb = "remove" if port in await firewall.ports(soak.cluster) else "add"
+    await soak.jobs.run(f"firewall modify --{verb}-rule 'in tcp/{port} from group:{firewall.GROUP}' {firewall.GROUP}")
 
 
 @ACTIONS.entry(2)

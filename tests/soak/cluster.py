@@ -69,8 +69,11 @@ class Cluster:
             await self.insist("cluster modify -H disk_iothreads=true")
         shutil.copytree(TOP / "clients/python/src", self.dir / "python")
         output(await execute(PYTHON, "-B", TOP / "clients/python/generate.py", self.dir / "python"))
+        await self.insist("firewall add base --rule 'in tcp/80 from any'")
+        await self.insist("network add --network 10.65.0.0/24 --security-groups base lan")
+        await self.insist("network connect -N mode=routed lan default")
         for project in PROJECTS:
-            await self.insist(f"project add {project} --quota instances=100")
+            await self.insist(f"project add {project} --quota instances=100 --networks lan")
             await self.insist(f"user add {project} --no-password")
             await self.insist(f"grant add --user {project} --project {project} --role operator")
             self.tokens[project] = output(await self.gnt(f"token add {project} soak")).strip()

@@ -4,6 +4,7 @@ import re
 
 import actions
 import checks
+import firewall
 import writer
 from cluster import UUID
 from model import volumes
@@ -137,6 +138,6 @@ async def settle(soak):
     await complete(soak, repopulate)
     await complete(soak, repair_nodes, repair_instances, verify, active_jobs)
     await await_writes(soak)
-    await checks.check(soak, checks.instance_defects, checks.event_defects)
+    await checks.check(soak, checks.instance_defects, checks.event_defects, firewall.defects)
     for instance in soak.model.instances.values():
         instance.may_boot = False
