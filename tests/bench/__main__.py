@@ -6,6 +6,7 @@ offsite       uploads of the large one, beside plain restic
 uploads       a night of 100 small changes to a remote with 500,000 blobs, beside one run of plain restic
 restores      a restore at 50 ms of latency, beside `restic restore`
 guest-io      a Linux guest's reads and writes, beside the same block graph in bare QEMU
+firewall      packets between two of 200 filtered NICs, beside the same node without a ruleset; needs root and nft
 
 It needs QEMU, mke2fs, restic, openssl and 10 GiB in TMPDIR. It exits with 1 if a step fails or a copy differs.
 """
@@ -20,6 +21,7 @@ import tempfile
 import time
 from pathlib import Path
 
+import firewall
 import guest_io
 import offsite
 import processes
@@ -32,6 +34,7 @@ OTHER_CASES = {
     "uploads": remote_scale.uploads,
     "restores": remote_scale.restores,
     "guest-io": guest_io.measure,
+    "firewall": firewall.measure,
 }
 SPARSE_MIB = 2 << 20
 BACKUP = "gnt backup export -n node3 --incremental a"
