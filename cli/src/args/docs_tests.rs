@@ -90,7 +90,7 @@ fn check_names(words: &[String]) -> Result<(), String> {
             }
         } else if command.has_subcommands() && !is_placeholder(word) {
             command = command.find_subcommand(word).ok_or(format!("no such verb: {word}"))?;
-        } else if command.get_name() == "explain" {
+        } else if command.get_name() == "explain" && command.get_positionals().count() == 1 {
             let program = (!word.starts_with("gnt")).then(|| "gnt".to_owned());
             return check_names(
                 &program.into_iter().chain([word.clone()]).chain(rest.cloned()).collect::<Vec<_>>(),

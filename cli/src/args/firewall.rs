@@ -50,7 +50,7 @@ pub(crate) enum FirewallVerb {
         #[arg(value_name = "INSTANCE")]
         destination: String,
         /// The protocol and port, such as tcp/22, udp/53 or icmp
-        #[arg(value_name = "SERVICE", value_parser = Service::parse_single)]
+        #[arg(value_name = "SERVICE", value_parser = service)]
         service: Service,
         #[command(flatten)]
         json: AsJson,
@@ -103,12 +103,15 @@ fn name(text: &str) -> Result<SecurityGroupName, String> {
     SecurityGroupName::parse(text).map_err(|error| error.why().to_owned())
 }
 
+fn service(text: &str) -> Result<Service, String> {
+    // clap names the whole value itself.
+    Service::parse_single(text).map_err(|error| error.to_string().replacen(&format!(" {text:?}"), "", 1))
+}
+
 /// Parses names that are separated by commas, or by `+` as on a NIC, or `none`.
 pub(super) fn names(text: &str) -> Result<GroupNames, String> {
     if is_none(text) {
         return Ok(GroupNames::default());
     }
-    text.split([',', '+'])
-        .map(|it| SecurityGroupName::parse(it.trim()).map_err(|error| error.to_string()))
-        .collect()
+    text.split([',', '+']).map(|it| name(it.trim())).collect()
 }
