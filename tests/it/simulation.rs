@@ -367,6 +367,10 @@ mod labs {
             call_names("migration", &serde_json::from_str::<MigrationCall>(unknown).unwrap_err()),
         ]
         .concat();
+        // The simulator submits no trim and no burn-in. The laws of `core` and the soak test interrupt those.
+        let not_simulated =
+            ["trim", "write_pattern", "verify_pattern"].map(|call| format!("call volume {call}"));
+        wanted.retain(|name| !not_simulated.contains(name));
         assert!(wanted.len() >= 26, "{wanted:?}");
         wanted.extend(["mirror start", "host run_scripts", "hand_over"].map(|call| format!("call {call}")));
         let operations = "INSTANCE_SNAPSHOT INSTANCE_ROLLBACK INSTANCE_SNAPSHOT_REMOVE INSTANCE_MIGRATE BACKUP_EXPORT \
