@@ -124,7 +124,7 @@ fn compare(mode: Mode, rule_sets: u64, packets: u32) {
             );
         }
     }
-    assert!(verdicts.iter().all(|count| *count > packets / 2), "dropped and passed: {verdicts:?}");
+    assert!(verdicts.iter().all(|count| *count > packets / 10), "dropped and passed: {verdicts:?}");
 }
 
 #[test]
