@@ -24,6 +24,7 @@ pub mod filter;
 pub mod firewall;
 pub mod ganeti;
 pub mod groups;
+pub mod guest_path;
 pub mod history;
 pub mod hooks;
 pub mod hypervisor;
