@@ -70,6 +70,8 @@ struct Written {
     export_dir: Option<String>,
     tap_script: Option<String>,
     restic_program: Option<String>,
+    guestfish_program: Option<String>,
+    backup_reader_idle_s: Option<NonZeroU32>,
     replica_timeout_s: Option<NonZeroU32>,
     host_root: Option<String>,
     guest_uids: Option<String>,
@@ -146,6 +148,10 @@ pub struct Config {
     /// The site's script that sets up tap devices, if it is executable.
     pub tap_script: PathBuf,
     pub restic_program: PathBuf,
+    /// The program that reads single files from backups.
+    pub guestfish_program: PathBuf,
+    /// How long it is kept without a request, if not for the default time.
+    pub backup_reader_idle_s: Option<NonZeroU32>,
     /// How long a replica may complete no write before it is disconnected, if not for the default time.
     pub replica_timeout_s: Option<NonZeroU32>,
     /// The host's root directory as the daemon sees it; another one than `/` in a container. Facts are read below it.
@@ -215,6 +221,12 @@ impl Config {
             export_dir: directory("export_dir", &written.export_dir, "/srv/muster/export")?,
             tap_script: directory("tap_script", &written.tap_script, "/etc/ganeti/kvm-vif-bridge")?,
             restic_program: directory("restic_program", &written.restic_program, "/usr/bin/restic")?,
+            guestfish_program: directory(
+                "guestfish_program",
+                &written.guestfish_program,
+                "/usr/bin/guestfish",
+            )?,
+            backup_reader_idle_s: written.backup_reader_idle_s,
             replica_timeout_s: written.replica_timeout_s,
             host_root: directory("host_root", &written.host_root, "/")?,
             guest_uids: guest_uids

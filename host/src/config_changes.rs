@@ -65,6 +65,8 @@ impl Config {
             os_search_path: node(Applied),
             tap_script: node(Applied),
             restic_program: node(NeedsRestart),
+            guestfish_program: node(NeedsRestart),
+            backup_reader_idle_s: node(NeedsRestart),
             replica_timeout_s: node(Applied),
             hooks_dir: node(NeedsRestart),
             storage_dir: node(NeedsRestart),
