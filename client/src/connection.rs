@@ -20,17 +20,17 @@ use muster_proto::{
     },
     v1::{
         GetClusterRequest, access_service_client::AccessServiceClient,
-        backup_service_client::BackupServiceClient, command_service_client::CommandServiceClient,
-        firewall_service_client::FirewallServiceClient, health_service_client::HealthServiceClient,
-        hook_runs_service_client::HookRunsServiceClient, hook_set_service_client::HookSetServiceClient,
-        image_service_client::ImageServiceClient, job_filter_service_client::JobFilterServiceClient,
-        job_service_client::JobServiceClient, login_service_client::LoginServiceClient,
-        master_service_client::MasterServiceClient, notification_service_client::NotificationServiceClient,
-        offsite_service_client::OffsiteServiceClient, operation_service_client::OperationServiceClient,
-        ovf_service_client::OvfServiceClient, placement_service_client::PlacementServiceClient,
-        query_service_client::QueryServiceClient, schedule_service_client::ScheduleServiceClient,
-        summary_service_client::SummaryServiceClient, token_service_client::TokenServiceClient,
-        watcher_service_client::WatcherServiceClient,
+        backup_file_service_client::BackupFileServiceClient, backup_service_client::BackupServiceClient,
+        command_service_client::CommandServiceClient, firewall_service_client::FirewallServiceClient,
+        health_service_client::HealthServiceClient, hook_runs_service_client::HookRunsServiceClient,
+        hook_set_service_client::HookSetServiceClient, image_service_client::ImageServiceClient,
+        job_filter_service_client::JobFilterServiceClient, job_service_client::JobServiceClient,
+        login_service_client::LoginServiceClient, master_service_client::MasterServiceClient,
+        notification_service_client::NotificationServiceClient, offsite_service_client::OffsiteServiceClient,
+        operation_service_client::OperationServiceClient, ovf_service_client::OvfServiceClient,
+        placement_service_client::PlacementServiceClient, query_service_client::QueryServiceClient,
+        schedule_service_client::ScheduleServiceClient, summary_service_client::SummaryServiceClient,
+        token_service_client::TokenServiceClient, watcher_service_client::WatcherServiceClient,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -422,7 +422,12 @@ impl Master {
         FirewallServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
-    /// Remotes and restore drills.
+    /// Single files of backups.
+    pub fn backup_files(&self) -> BackupFileServiceClient<Line> {
+        BackupFileServiceClient::new(self.line())
+    }
+
+    /// Remotes, restore drills and standby instances.
     pub fn offsite(&self) -> OffsiteServiceClient<Line> {
         OffsiteServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }

@@ -3,6 +3,7 @@
 //! [`Master::connect`] finds the master as `gnt` does: from its argument, the environment, or the node's facts.
 //! [`submit`] and [`follow`] retry when the connection is lost, and never submit an operation twice.
 
+pub mod backup_files;
 pub mod backups;
 pub mod balance;
 mod callback;

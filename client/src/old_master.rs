@@ -93,6 +93,12 @@ fn fields_of_0_4_0(request: &SubmitRequest) -> Vec<&'static str> {
             | Operation::ProjectModify(v1::ProjectModify { settings: Some(it), .. }),
         ) if it.remotes.is_some() || it.abilities.is_some() => vec!["a project's remotes and abilities"],
         Some(Operation::SiteRestore(_)) => vec!["the restore of a site"],
+        Some(
+            Operation::StandbyFollow(_)
+            | Operation::StandbyUpdate(_)
+            | Operation::InstancePromote(_)
+            | Operation::BackupPromote(_),
+        ) => vec!["standby instances"],
         Some(Operation::InstanceWhileStopped(_)) => vec!["temporary shutdowns"],
         Some(Operation::InstanceTrim(_) | Operation::InstanceFstrim(_)) => vec!["trims"],
         Some(Operation::ClusterBurnin(_) | Operation::BurninCheck(_)) => vec!["burn-ins"],

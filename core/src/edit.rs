@@ -317,6 +317,9 @@ impl Edit {
                 for snapshot in instance.snapshots.iter_mut().filter(|it| was_frozen(it.uuid, outputs)) {
                     Arc::make_mut(snapshot).consistency = Consistency::Frozen;
                 }
+                if let Some(standby) = &mut instance.standby {
+                    standby.is_applied |= outputs.iter().any(|output| !output.same.is_empty());
+                }
             }
             Edit::CopiesSettle { mirrors, .. } => {
                 *mirrors = outputs.iter().flat_map(|output| output.mirrors.clone()).collect();

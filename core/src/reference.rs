@@ -182,7 +182,7 @@ const COMMON: [(&str, Presence, &str); 30] = [
 ];
 
 /// What the operations' own variables are.
-const MEANINGS: [(&str, &str); 37] = [
+const MEANINGS: [(&str, &str); 40] = [
     ("DISK_ID", "the mirror component's number, as gnt-instance info prints it"),
     ("DISK_NAME", "the disk's name, such as sda, or its index if it has none"),
     ("DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
@@ -218,6 +218,9 @@ const MEANINGS: [(&str, &str); 37] = [
     ("SRC_NODE", "for an import: the node that has the export or the uploaded disks"),
     ("SRC_PATH", "for an import: the export's directory or repository; empty for an OVF package"),
     ("SRC_SNAPSHOT", "for a clone of a snapshot: its name"),
+    ("STANDBY_AGE", "the age of the standby instance's data, in seconds"),
+    ("STANDBY_GENERATION", "the generation that it holds"),
+    ("STANDBY_REMOTE", "the remote that it has followed"),
     ("SWAP_SIZE", "size of the second disk in MiB; 0 if there is none"),
     ("VCPUS", "number of vCPUs, after any change"),
 ];

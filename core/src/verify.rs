@@ -79,6 +79,8 @@ codes! {
         "Remove the cause; the schedule retries. A manual backup covers the gap.";
     InstanceDrill = "EINSTANCEDRILL", "Failed or overdue restore drill",
         "The backup may not boot. Read the drill's job, remove the cause, and run the drill again.";
+    InstanceStandby = "EINSTANCESTANDBY", "Standby instance out of date",
+        "Remove the cause in the message; the master retries. Check that the other site still uploads its backups.";
     InstanceUpload = "EINSTANCEUPLOAD", "Failed or overdue upload",
         "Remove the cause; the master retries. The local backups are unaffected.";
     InstanceVerify = "EINSTANCEVERIFY", "Backups not checked",

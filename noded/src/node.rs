@@ -75,7 +75,11 @@ pub(crate) struct Node {
     pub(crate) heartbeats: Option<Heartbeats>,
     pub(crate) exports: Arc<dyn ExportStore>,
     pub(crate) export_dir: PathBuf,
+
     pub(crate) restic: Arc<Workspace>,
+    /// The settings at the start of the daemon.
+    pub(crate) config: Config,
+    pub(crate) users: GuestUsers,
     pub(crate) captures: ActiveCaptures,
     /// Copies that other nodes' guests write to.
     pub(crate) serving: Arc<Serving>,
@@ -127,6 +131,8 @@ impl Node {
         let oses = OsSources { definitions, images };
         Ok(Node {
             name: config.name.to_string(),
+            config: config.clone(),
+            users: users.clone(),
             hypervisors: Hypervisors::open(&hypervisor_paths(config, users), &disks, changed).await?,
             oses,
             disks,
@@ -136,6 +142,7 @@ impl Node {
             serving,
             exports: file_exports(&config.export_dir)?,
             export_dir: config.export_dir.clone(),
+
             restic: Arc::new(Workspace::open(config)),
             captures: ActiveCaptures::default(),
             ganeti: GanetiHost(config.host_root.clone()),

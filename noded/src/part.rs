@@ -10,6 +10,7 @@ use muster_proto::{
     convert::{encode_spec, host::encode_cpu},
     v1::{
         self, host_shutdown_service_server::HostShutdownServiceServer,
+        node_backup_file_service_server::NodeBackupFileServiceServer,
         node_image_service_server::NodeImageServiceServer, node_service_server::NodeServiceServer,
         transfer_service_server::TransferServiceServer,
     },
@@ -18,6 +19,7 @@ use tonic::service::Routes;
 use uuid::Uuid;
 
 use crate::{
+    backup::{files::Readers, standby},
     hypervisor::{
         HypervisorError, IoError, MirrorReport, RunState, configure_replica_timeout, watch_host_cpu,
     },
@@ -25,7 +27,7 @@ use crate::{
     load::HostSample,
     network::{configure_site_script, filter, firewall},
     node::Node,
-    service::{FirewallGrpc, HostShutdownGrpc, NodeGrpc, TransferGrpc},
+    service::{BackupFileGrpc, FirewallGrpc, HostShutdownGrpc, NodeGrpc, TransferGrpc},
     share::ShareProbe,
     storage::{StorageError, is_base},
 };
@@ -116,7 +118,7 @@ impl Node {
 
     fn report_disks(&self, state: &mut v1::NodeState) -> Result<(), StorageError> {
         let mut listing = self.disks.own().list()?;
-        listing.unknown.retain(|name| name != images::DIRECTORY);
+        listing.unknown.retain(|name| name != images::DIRECTORY && name != standby::DIRECTORY);
         listing.own.retain(|disk| !is_base(&disk.disk.to_string()));
         add_unknown(state, listing.unknown);
         state.disks.extend(listing.own.into_iter().map(|disk| v1::DiskFile {
@@ -238,12 +240,14 @@ impl NodePart for Node {
     fn add_services(self: Arc<Self>, agent: &Arc<Agent>, routes: Routes) -> Routes {
         let (store, transfers) = (self.oses.images.clone(), self.transfers.clone());
         let images = ImageGrpc { agent: Arc::clone(agent), store, transfers };
+        let files = BackupFileGrpc { agent: Arc::clone(agent), readers: Readers::open(Arc::clone(&self)) };
         let shutdown = HostShutdownGrpc { agent: Arc::clone(agent), node: Arc::clone(&self) };
         let transfers = TransferGrpc { agent: Arc::clone(agent), node: Arc::clone(&self) };
         routes
             .add_service(TransferServiceServer::new(transfers))
             .add_service(HostShutdownServiceServer::new(shutdown))
             .add_service(NodeImageServiceServer::new(images))
+            .add_service(NodeBackupFileServiceServer::new(files))
             .add_service(FirewallGrpc(Arc::clone(agent)).into_server())
             .add_service(NodeServiceServer::new(NodeGrpc::new(Arc::clone(agent), self)))
     }

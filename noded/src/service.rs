@@ -1,5 +1,6 @@
 //! The gRPC service of the backends: journaled calls, and images as streams.
 
+mod backup_files;
 mod console;
 mod firewall;
 mod guest_queries;
@@ -50,7 +51,10 @@ use crate::{
     storage::{PoolSet, Task},
 };
 
-pub(crate) use self::{firewall::FirewallGrpc, host_shutdown::HostShutdownGrpc, transfer::TransferGrpc};
+pub(crate) use self::{
+    backup_files::BackupFileGrpc, firewall::FirewallGrpc, host_shutdown::HostShutdownGrpc,
+    transfer::TransferGrpc,
+};
 
 /// Pieces of an image on their way: enough to keep disk and network busy, few enough to be small.
 const PIECES_WAITING_MAX: usize = 4;

@@ -6891,6 +6891,136 @@ pub mod backup_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Unset fields keep their value, or the default in docs/backup/standby-instances.md.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StandbySettings {
+    /// The time between two listings of the remote.
+    #[prost(uint64, optional, tag = "1")]
+    pub every_ms: ::core::option::Option<u64>,
+    /// Older data is a problem.
+    #[prost(uint64, optional, tag = "2")]
+    pub max_age_ms: ::core::option::Option<u64>,
+    /// Replaces the selection of sources, unless it is empty.
+    #[prost(string, repeated, tag = "3")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "4")]
+    pub all_instances: bool,
+    /// The pool of the disks whose own is not mapped; none for the one of the same name.
+    #[prost(string, optional, tag = "5")]
+    pub pool: ::core::option::Option<::prost::alloc::string::String>,
+    /// These add to the mappings from the names in the other cluster to those in this one.
+    #[prost(map = "string, string", tag = "6")]
+    pub pools: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "7")]
+    pub networks: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "8")]
+    pub projects: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Parameters that replace those of every source.
+    #[prost(map = "string, string", tag = "9")]
+    pub hv: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(map = "string, string", tag = "10")]
+    pub be: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// The backup that a standby instance holds.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyState {
+    #[prost(string, tag = "1")]
+    pub remote: ::prost::alloc::string::String,
+    /// The UUID of the instance in the other cluster.
+    #[prost(string, tag = "2")]
+    pub source: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub backup: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    pub generation: u32,
+    #[prost(uint64, tag = "5")]
+    pub data_ms: u64,
+    /// Whether the source's guest was down during the backup.
+    #[prost(bool, tag = "6")]
+    pub did_shutdown: bool,
+}
+/// A standby instance, or a source that has none yet.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyInfo {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub remote: ::prost::alloc::string::String,
+    /// Unset until the standby instance exists.
+    #[prost(message, optional, tag = "3")]
+    pub state: ::core::option::Option<StandbyState>,
+    #[prost(uint64, optional, tag = "4")]
+    pub age_ms: ::core::option::Option<u64>,
+    /// As in ScheduledBackup, or skipped for a source whose newest backup is too old.
+    #[prost(string, tag = "5")]
+    pub status: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub detail: ::prost::alloc::string::String,
+}
+/// OP_BACKUP_STANDBY_FOLLOW
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StandbyFollow {
+    #[prost(string, tag = "1")]
+    pub remote: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<StandbySettings>,
+    /// Ends the updates, and forgets the settings. The standby instances stay.
+    #[prost(bool, tag = "3")]
+    pub stop: bool,
+}
+/// OP_INSTANCE_PROMOTE: a child of OP_BACKUP_PROMOTE. It takes the data that the standby instance has.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstancePromote {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Must be set.
+    #[prost(bool, tag = "2")]
+    pub source_is_stopped: bool,
+    /// Refuses a backup of a running guest.
+    #[prost(bool, tag = "3")]
+    pub planned: bool,
+    /// Takes the disks even if they do not hold the recorded backup.
+    #[prost(bool, tag = "4")]
+    pub ignore_consistency: bool,
+}
+/// OP_BACKUP_PROMOTE: updates standby instances a last time, and turns them into ordinary ones.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupPromote {
+    #[prost(string, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Takes all standby instances instead, or all of the remote.
+    #[prost(bool, tag = "2")]
+    pub all: bool,
+    #[prost(string, optional, tag = "3")]
+    pub remote: ::core::option::Option<::prost::alloc::string::String>,
+    /// These three are as in InstancePromote.
+    #[prost(bool, tag = "4")]
+    pub source_is_stopped: bool,
+    #[prost(bool, tag = "5")]
+    pub planned: bool,
+    #[prost(bool, tag = "6")]
+    pub ignore_consistency: bool,
+    /// Does not read the remote.
+    #[prost(bool, tag = "7")]
+    pub no_update: bool,
+    #[prost(bool, tag = "8")]
+    pub start: bool,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetOffsiteStatusRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6899,19 +7029,24 @@ pub struct OffsiteStatus {
     pub remotes: ::prost::alloc::vec::Vec<RemoteInfo>,
     #[prost(message, repeated, tag = "2")]
     pub tasks: ::prost::alloc::vec::Vec<OffsiteTask>,
+    #[prost(message, repeated, tag = "3")]
+    pub standbys: ::prost::alloc::vec::Vec<StandbyInfo>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemoteInfo {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// All fields but secrets_id are set.
     #[prost(message, optional, tag = "2")]
     pub settings: ::core::option::Option<RemoteSettings>,
+    /// Set while the cluster follows it.
+    #[prost(message, optional, tag = "3")]
+    pub following: ::core::option::Option<StandbySettings>,
 }
 /// Work that the master repeats.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OffsiteTask {
-    /// upload, drill, save-config, prune or check.
+    /// upload, drill, save-config, prune, check, follow or standby.
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
@@ -6921,7 +7056,7 @@ pub struct OffsiteTask {
     /// As in ScheduledBackup.
     #[prost(string, tag = "4")]
     pub status: ::prost::alloc::string::String,
-    /// The last success; for an upload, the time of its generation.
+    /// The last success; for an upload or a standby instance, the time of its generation.
     #[prost(uint64, optional, tag = "5")]
     pub last_ms: ::core::option::Option<u64>,
     /// The error, or what it waits for.
@@ -8184,10 +8319,45 @@ pub struct GenerationRef {
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
-/// A call about snapshots or backup generations.
+/// The disks of a standby instance, with the content that they should have.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StandbyCopy {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Grows when the instance changes its node.
+    #[prost(uint64, tag = "2")]
+    pub generation: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub disks: ::prost::alloc::vec::Vec<StandbyDisk>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StandbyDisk {
+    #[prost(message, optional, tag = "1")]
+    pub volume: ::core::option::Option<Volume>,
+    #[prost(uint64, tag = "2")]
+    pub size_mib: u64,
+    #[prost(message, optional, tag = "3")]
+    pub segments: ::core::option::Option<Segments>,
+}
+/// The next content of one of those volumes. The index is that of its disk in the backup.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskUpdate {
+    #[prost(string, tag = "1")]
+    pub volume: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub index: u32,
+    #[prost(uint64, tag = "3")]
+    pub size_mib: u64,
+    #[prost(message, optional, tag = "4")]
+    pub segments: ::core::option::Option<Segments>,
+}
+/// A call about snapshots, backup generations or, since protocol 5, standby instances.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupCall {
-    #[prost(oneof = "backup_call::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(
+        oneof = "backup_call::Call",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
+    )]
     pub call: ::core::option::Option<backup_call::Call>,
 }
 /// Nested message and enum types in `BackupCall`.
@@ -8298,6 +8468,31 @@ pub mod backup_call {
         #[prost(string, tag = "1")]
         pub instance: ::prost::alloc::string::String,
     }
+    /// Downloads and verifies the segments in which a backup differs from a standby instance.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct StageUpdate {
+        #[prost(message, optional, tag = "1")]
+        pub copy: ::core::option::Option<super::StandbyCopy>,
+        #[prost(message, optional, tag = "2")]
+        pub remote: ::core::option::Option<super::RemoteAccess>,
+        #[prost(string, tag = "3")]
+        pub snapshot: ::prost::alloc::string::String,
+        #[prost(message, repeated, tag = "4")]
+        pub updates: ::prost::alloc::vec::Vec<super::DiskUpdate>,
+    }
+    /// Completes or applies an update, and fails unless the volumes then have this content.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct SettleStandby {
+        #[prost(message, optional, tag = "1")]
+        pub copy: ::core::option::Option<super::StandbyCopy>,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct ForgetStandby {
+        #[prost(string, tag = "1")]
+        pub instance: ::prost::alloc::string::String,
+        #[prost(uint64, tag = "2")]
+        pub generation: u64,
+    }
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Call {
         #[prost(message, tag = "1")]
@@ -8324,6 +8519,12 @@ pub mod backup_call {
         AwaitAgent(AwaitAgent),
         #[prost(message, tag = "12")]
         DropLogs(DropLogs),
+        #[prost(message, tag = "13")]
+        StageUpdate(StageUpdate),
+        #[prost(message, tag = "14")]
+        SettleStandby(SettleStandby),
+        #[prost(message, tag = "15")]
+        ForgetStandby(ForgetStandby),
     }
 }
 /// An image that a backup or a restore transfers. Since protocol 4, parent_mib is the disk's size in the parent generation if
@@ -8488,6 +8689,811 @@ pub mod backup_directory {
         /// The number of disks, from the first, whose files exist.
         #[prost(uint32, tag = "2")]
         pub disks: u32,
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupFileRequest {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub backup: ::core::option::Option<BackupChoice>,
+    #[prost(string, tag = "3")]
+    pub path: ::prost::alloc::string::String,
+    /// A listing starts after this name, and has at most so many entries; 0 for all.
+    #[prost(string, tag = "4")]
+    pub after: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "5")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadBackupFilesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(message, repeated, tag = "2")]
+    pub disks: ::prost::alloc::vec::Vec<BackupImage>,
+    #[prost(string, tag = "3")]
+    pub path: ::prost::alloc::string::String,
+    /// Whether to send the content instead of a listing.
+    #[prost(bool, tag = "4")]
+    pub gets: bool,
+    #[prost(string, tag = "5")]
+    pub after: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "6")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupFile {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// file, directory, link or special; at the top, the type of the file system, such as ext4 or crypto_LUKS.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub size_bytes: u64,
+    /// The permission bits.
+    #[prost(uint32, tag = "4")]
+    pub mode: u32,
+    #[prost(uint32, tag = "5")]
+    pub uid: u32,
+    #[prost(uint32, tag = "6")]
+    pub gid: u32,
+    /// In milliseconds since 1970.
+    #[prost(uint64, optional, tag = "7")]
+    pub modified_ms: ::core::option::Option<u64>,
+    /// The target of a link, or the label of a file system.
+    #[prost(string, tag = "8")]
+    pub detail: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupFileEvent {
+    #[prost(oneof = "backup_file_event::Event", tags = "1, 2, 3, 4, 5")]
+    pub event: ::core::option::Option<backup_file_event::Event>,
+}
+/// Nested message and enum types in `BackupFileEvent`.
+pub mod backup_file_event {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Chosen {
+        #[prost(string, tag = "1")]
+        pub id: ::prost::alloc::string::String,
+        /// Names the backup for people.
+        #[prost(string, tag = "2")]
+        pub text: ::prost::alloc::string::String,
+        #[prost(string, repeated, tag = "3")]
+        pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Entries {
+        #[prost(message, repeated, tag = "1")]
+        pub files: ::prost::alloc::vec::Vec<super::BackupFile>,
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct End {
+        /// The sum of all data.
+        #[prost(uint64, tag = "1")]
+        pub bytes: u64,
+        /// Whether the limit has cut the listing short.
+        #[prost(bool, tag = "2")]
+        pub has_more: bool,
+    }
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Event {
+        /// The first message from the master.
+        #[prost(message, tag = "1")]
+        Chosen(Chosen),
+        /// Says what the node waits for, at least every few seconds.
+        #[prost(string, tag = "2")]
+        Waiting(::prost::alloc::string::String),
+        /// A part of a listing. Before data, the file or directory that follows.
+        #[prost(message, tag = "3")]
+        Entries(Entries),
+        #[prost(bytes, tag = "4")]
+        Data(::prost::alloc::vec::Vec<u8>),
+        #[prost(message, tag = "5")]
+        End(End),
+    }
+}
+/// Generated client implementations.
+pub mod backup_file_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// A stream is complete only if its last message is `end`.
+    #[derive(Debug, Clone)]
+    pub struct BackupFileServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl BackupFileServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> BackupFileServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> BackupFileServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            BackupFileServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists a directory in the order of the names' bytes, or describes one file.
+        pub async fn list_backup_files(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BackupFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::BackupFileEvent>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.BackupFileService/ListBackupFiles",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.BackupFileService", "ListBackupFiles"),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Sends a file, or a directory as a tar archive.
+        pub async fn get_backup_file(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BackupFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::BackupFileEvent>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.BackupFileService/GetBackupFile",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.BackupFileService", "GetBackupFile"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod backup_file_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with BackupFileServiceServer.
+    pub trait BackupFileService: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the ListBackupFiles method.
+        type ListBackupFilesStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::BackupFileEvent, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Lists a directory in the order of the names' bytes, or describes one file.
+        fn list_backup_files(
+            &self,
+            request: tonic::Request<super::BackupFileRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<Self::ListBackupFilesStream>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Server streaming response type for the GetBackupFile method.
+        type GetBackupFileStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::BackupFileEvent, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Sends a file, or a directory as a tar archive.
+        fn get_backup_file(
+            &self,
+            request: tonic::Request<super::BackupFileRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<Self::GetBackupFileStream>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    /// A stream is complete only if its last message is `end`.
+    #[derive(Debug)]
+    pub struct BackupFileServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> BackupFileServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for BackupFileServiceServer<T>
+    where
+        T: BackupFileService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.BackupFileService/ListBackupFiles" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListBackupFilesSvc<T: BackupFileService>(pub Arc<T>);
+                    impl<
+                        T: BackupFileService,
+                    > tonic::server::ServerStreamingService<super::BackupFileRequest>
+                    for ListBackupFilesSvc<T> {
+                        type Response = super::BackupFileEvent;
+                        type ResponseStream = T::ListBackupFilesStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupFileRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BackupFileService>::list_backup_files(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListBackupFilesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.BackupFileService/GetBackupFile" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetBackupFileSvc<T: BackupFileService>(pub Arc<T>);
+                    impl<
+                        T: BackupFileService,
+                    > tonic::server::ServerStreamingService<super::BackupFileRequest>
+                    for GetBackupFileSvc<T> {
+                        type Response = super::BackupFileEvent;
+                        type ResponseStream = T::GetBackupFileStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupFileRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BackupFileService>::get_backup_file(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetBackupFileSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for BackupFileServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.BackupFileService";
+    impl<T> tonic::server::NamedService for BackupFileServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod node_backup_file_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The master's call to the node that reads the backup. Since protocol 5.
+    #[derive(Debug, Clone)]
+    pub struct NodeBackupFileServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl NodeBackupFileServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> NodeBackupFileServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> NodeBackupFileServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            NodeBackupFileServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn read(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadBackupFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::BackupFileEvent>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeBackupFileService/Read",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeBackupFileService", "Read"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod node_backup_file_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with NodeBackupFileServiceServer.
+    pub trait NodeBackupFileService: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the Read method.
+        type ReadStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::BackupFileEvent, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        fn read(
+            &self,
+            request: tonic::Request<super::ReadBackupFilesRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ReadStream>, tonic::Status>> + std::marker::Send;
+    }
+    /// The master's call to the node that reads the backup. Since protocol 5.
+    #[derive(Debug)]
+    pub struct NodeBackupFileServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> NodeBackupFileServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>>
+    for NodeBackupFileServiceServer<T>
+    where
+        T: NodeBackupFileService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.NodeBackupFileService/Read" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadSvc<T: NodeBackupFileService>(pub Arc<T>);
+                    impl<
+                        T: NodeBackupFileService,
+                    > tonic::server::ServerStreamingService<
+                        super::ReadBackupFilesRequest,
+                    > for ReadSvc<T> {
+                        type Response = super::BackupFileEvent;
+                        type ResponseStream = T::ReadStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadBackupFilesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeBackupFileService>::read(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for NodeBackupFileServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.NodeBackupFileService";
+    impl<T> tonic::server::NamedService for NodeBackupFileServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11900,7 +12906,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125, 126, 127, 128, 129, 130, 131, 132, 133"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125, 126, 127, 128, 129, 130, 131, 132, 133, 134, 135, 136, 137"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -12132,6 +13138,14 @@ pub mod operation {
         SecurityGroupRemove(super::SecurityGroupRemove),
         #[prost(message, tag = "133")]
         SecurityGroupApply(super::SecurityGroupApply),
+        #[prost(message, tag = "134")]
+        StandbyFollow(super::StandbyFollow),
+        #[prost(message, tag = "135")]
+        StandbyUpdate(super::StandbyUpdate),
+        #[prost(message, tag = "136")]
+        InstancePromote(super::InstancePromote),
+        #[prost(message, tag = "137")]
+        BackupPromote(super::BackupPromote),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -13656,7 +14670,7 @@ pub struct NetworkDescription {
     #[prost(message, optional, tag = "12")]
     pub security_groups: ::core::option::Option<TextList>,
 }
-/// OP_BACKUP_DRILL
+/// OP_BACKUP_DRILL: boots a backup, or by default a clone if the instance is a standby instance.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupDrill {
     #[prost(string, tag = "1")]
@@ -13673,6 +14687,23 @@ pub struct BackupDrill {
     #[prost(uint64, optional, tag = "5")]
     pub timeout_ms: ::core::option::Option<u64>,
     #[prost(message, optional, tag = "6")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_BACKUP_STANDBY_UPDATE: creates a standby instance, or brings it to the newest backup of its source.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyUpdate {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// By default that of the standby instance, or the only one that is followed.
+    #[prost(string, optional, tag = "2")]
+    pub remote: ::core::option::Option<::prost::alloc::string::String>,
+    /// The UUID of the source, if several instances have had the name.
+    #[prost(string, optional, tag = "3")]
+    pub source: ::core::option::Option<::prost::alloc::string::String>,
+    /// The node of a new standby instance.
+    #[prost(string, optional, tag = "4")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "5")]
     pub placement: ::core::option::Option<PlacementOptions>,
 }
 /// OP_BACKUP_RESTORE_SITE: restores every instance of which the nodes have nothing.
@@ -18631,6 +19662,9 @@ pub struct InstanceInfo {
     /// The time of its last restore drill that passed.
     #[prost(uint64, optional, tag = "78")]
     pub proven_ms: ::core::option::Option<u64>,
+    /// Set while it is a standby instance.
+    #[prost(message, optional, tag = "79")]
+    pub standby: ::core::option::Option<StandbyState>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CloudInitInfo {

@@ -1,6 +1,6 @@
 //! HTTP responses: JSON, and errors in the format that Ganeti's tools expect.
 
-use std::convert::Infallible;
+use std::io;
 
 use http::{HeaderValue, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
@@ -23,8 +23,8 @@ pub(crate) struct Refusal {
 /// More characters of a text that a client sent are not repeated, neither to the client nor in the log.
 const REPEATED_MAX: usize = 2000;
 
-/// A response body, complete or streamed.
-pub(crate) type Body = UnsyncBoxBody<Bytes, Infallible>;
+/// A response body, complete or streamed. An error closes the connection before its end.
+pub(crate) type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// The result of a remote API request.
 pub(crate) type Answer = Result<Value, Refusal>;
@@ -117,7 +117,7 @@ pub(crate) const JSON: &str = "application/json";
 pub(crate) const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 pub(crate) fn whole(kind: &'static str, body: impl Into<Bytes>) -> Response<Body> {
-    let mut response = Response::new(Full::new(body.into()).boxed_unsync());
+    let mut response = Response::new(Full::new(body.into()).map_err(|never| match never {}).boxed_unsync());
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     response
 }

@@ -1,8 +1,11 @@
 //! Arguments of `gnt-backup`.
 
+use std::path::PathBuf;
+
 use clap::{Args, Subcommand};
 use muster_core::{
     devices::DeviceRef,
+    guest_path::GuestPath,
     names::{InstanceName, NodeName, OsName, RemoteName, ScheduleName},
     ops::BackupChoice,
     storage::PoolName,
@@ -17,6 +20,7 @@ use super::{
     placement::OverrideFlags,
     remote::{self, RemoteVerb},
     schedule::{self, ScheduleVerb},
+    standby::{PromoteFlags, StandbyVerb},
     values,
 };
 
@@ -33,6 +37,31 @@ pub(crate) enum BackupVerb {
     /// Keep backups outside the cluster
     #[command(subcommand)]
     Remote(RemoteVerb),
+    /// Keep stopped copies of another cluster's instances up to date
+    #[command(subcommand)]
+    Standby(StandbyVerb),
+    /// Turn standby instances into ordinary ones, and end their updates
+    ///
+    /// Each is first brought to the newest backup of its source, which must be stopped. --dry-run shows the age of the data.
+    #[command(after_help = "Example: gnt-backup promote --all --start")]
+    Promote(PromoteFlags),
+    /// List the file systems in a backup, or a directory of one
+    #[command(after_help = "Example: gnt-backup list-files web1 /sda1/etc")]
+    ListFiles {
+        /// The instance; it need not exist any more
+        #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+        name: InstanceName,
+        /// A file system's name, and a path within it
+        #[arg(value_name = "PATH", default_value = "/", value_parser = GuestPath::parse)]
+        path: GuestPath,
+        #[command(flatten)]
+        backup: ChoiceFlags,
+        #[command(flatten)]
+        list: ListFlags,
+    },
+    /// Get a file from a backup, or a directory as a tar archive
+    #[command(after_help = "Example: gnt-backup get-file -o fstab web1 /sda1/etc/fstab")]
+    GetFile(GetFileFlags),
     /// List uploads, restore drills and the upkeep of remotes, each with its state
     Status(ListFlags),
     /// Write a cluster's newest configuration on a remote to standard output, as a tar archive
@@ -138,7 +167,7 @@ pub(crate) enum BackupOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Prove that a backup boots, in a temporary instance without a network
+    /// Prove that a backup or a standby instance boots, in a temporary instance without a network
     Drill {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -197,6 +226,24 @@ pub(crate) enum BackupOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct GetFileFlags {
+    /// The instance; it need not exist any more
+    #[arg(value_name = "INSTANCE", value_parser = values::instance)]
+    pub(crate) name: InstanceName,
+    /// A file system's name, and a path within it
+    #[arg(value_name = "PATH", value_parser = GuestPath::parse)]
+    pub(crate) path: GuestPath,
+    #[command(flatten)]
+    pub(crate) backup: ChoiceFlags,
+    /// Write to this file, which appears only once it is complete [default: standard output]
+    #[arg(short, long, value_name = "FILE")]
+    pub(crate) output: Option<PathBuf>,
+    /// Replace that file if it exists
+    #[arg(short, long, requires = "output")]
+    pub(crate) force: bool,
 }
 
 #[derive(Debug, Clone, Args)]

@@ -51,6 +51,7 @@ mod short_help;
 mod since;
 mod site;
 pub(crate) mod snapshot;
+pub(crate) mod standby;
 mod storage;
 mod tags;
 pub(crate) mod token;
@@ -67,7 +68,9 @@ use clap::{
 };
 
 pub(crate) use amounts::{Age, duration, size as size_mib};
-pub(crate) use backup::{BackupOperation, BackupVerb, RestoreFlags, RestoreSiteFlags};
+pub(crate) use backup::{
+    BackupOperation, BackupVerb, ChoiceFlags, GetFileFlags, RestoreFlags, RestoreSiteFlags,
+};
 pub(crate) use cloud_init::{CloudInitFlags, DefaultKeyFlags};
 pub(crate) use cluster::{
     BackupStoreFlags, ClientCertVerb, ClusterOperation, ClusterVerb, GuestParameters, HookParameters,

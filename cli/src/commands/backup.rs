@@ -14,10 +14,10 @@ use muster_core::{
 use muster_proto::v1::{ExportInfo, ListExportsRequest};
 
 use super::{
-    fetch_config, hardware,
+    backup_files, fetch_config, hardware,
     instance::add::choose_template,
     operation::{self, OperationBatch},
-    remote, restore, schedule, show, texts, warn_if_given,
+    remote, restore, schedule, show, standby, texts, warn_if_given,
 };
 use crate::{
     args::{BackupOperation, BackupVerb, ConnectionFlags, OperationFlags},
@@ -57,6 +57,12 @@ pub(super) async fn run(connection: &ConnectionFlags, mut verb: BackupVerb) -> R
         }
         BackupVerb::Schedule(verb) => schedule::run(connection, verb).await,
         BackupVerb::Remote(verb) => remote::run(connection, verb).await,
+        BackupVerb::Standby(verb) => standby::run(connection, verb).await,
+        BackupVerb::Promote(flags) => standby::promote(connection, flags).await,
+        BackupVerb::ListFiles { name, path, backup, list } => {
+            backup_files::list(connection, name, &path, backup, &list).await
+        }
+        BackupVerb::GetFile(flags) => backup_files::get(connection, flags).await,
         BackupVerb::FetchConfig { cluster } => fetch_config::run(&cluster).await,
         BackupVerb::Status(flags) => remote::status(connection, &flags).await,
         BackupVerb::Operation(BackupOperation::Verify { name, node, generation, operation }) => {
@@ -142,7 +148,13 @@ fn node_of(exports: &[ExportInfo], instance: &InstanceName) -> Result<NodeName, 
 /// The operations that a verb asks for; `None` for one that shows something.
 pub(super) fn asked(verb: BackupVerb) -> Result<Option<OperationBatch>, Failure> {
     match verb {
-        BackupVerb::Query(_) | BackupVerb::Status(_) | BackupVerb::FetchConfig { .. } => Ok(None),
+        BackupVerb::Query(_)
+        | BackupVerb::Status(_)
+        | BackupVerb::FetchConfig { .. }
+        | BackupVerb::ListFiles { .. }
+        | BackupVerb::GetFile(_) => Ok(None),
+        BackupVerb::Standby(verb) => standby::asked(verb),
+        BackupVerb::Promote(flags) => Ok(Some(standby::promotion(flags))),
         BackupVerb::Remote(verb) => remote::asked(verb, None),
         BackupVerb::Schedule(verb) => Ok(schedule::asked(verb)),
         BackupVerb::Operation(verb) => operation(verb).map(Some),
@@ -212,8 +224,8 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
         }
         BackupOperation::Drill { name, backup, node, pool, timeout, placement, operation } => {
             let (backup, placement) = (backup.into(), placement.into());
-            let drill = BackupDrill { instance: name, backup, node, pool, timeout_ms: timeout, placement };
-            OperationBatch::one(drill, operation)
+            let drill = BackupDrill { backup, node, pool, placement, ..BackupDrill::new(name) };
+            OperationBatch::one(BackupDrill { timeout_ms: timeout, ..drill }, operation)
         }
         BackupOperation::Import {
             new,
@@ -227,10 +239,9 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
             operation,
         } => {
             let src_node = src_node.ok_or_else(|| Failure::Usage("specify --src-node".to_owned()))?;
-            let export = src_dir.unwrap_or_else(|| new.name.to_string());
+            let source = ImportSource::new(src_node, src_dir.unwrap_or_else(|| new.name.to_string()));
             let omitted = Omitted { tags: no_tags, ..Omitted::default() };
-            let source =
-                ImportSource { omitted, generation, raw, remote, ..ImportSource::new(src_node, export) };
+            let source = ImportSource { omitted, generation, raw, remote, ..source };
             OperationBatch::one(hardware::import(*new, os, source)?, operation)
         }
     })

@@ -3,6 +3,7 @@
 mod activate;
 mod audit;
 mod backup;
+mod backup_files;
 mod batch_create;
 mod burnin;
 mod client_cert;
@@ -57,6 +58,7 @@ mod restore;
 mod schedule;
 mod show;
 mod snapshot;
+mod standby;
 mod storage;
 mod tag_files;
 mod tags;

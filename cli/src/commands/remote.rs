@@ -43,7 +43,7 @@ async fn backups(
     Ok(listed)
 }
 
-async fn fetch(connection: &ConnectionFlags) -> Result<OffsiteStatus, Failure> {
+pub(super) async fn fetch(connection: &ConnectionFlags) -> Result<OffsiteStatus, Failure> {
     Ok(answer(Master::connect(connection).await?.offsite().get_offsite_status(GetOffsiteStatusRequest {}))
         .await?)
 }

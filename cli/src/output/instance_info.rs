@@ -54,6 +54,15 @@ pub(crate) fn yaml(instance: &InstanceRow, scope: Scope) -> Yaml {
     ]);
     let has_project = !["", "default"].contains(&instance.project.as_str());
     entries.extend(has_project.then(|| ("Project", Yaml::text(&instance.project))));
+    entries.extend(instance.standby.as_ref().map(|held| {
+        let text = format!(
+            "generation {} of remote {}, from {}",
+            held.generation,
+            held.remote,
+            muster_client::words::text::rfc3339(held.data_ms)
+        );
+        ("Standby instance", Yaml::text(&text))
+    }));
     let lines = instance.notes.lines().map(Yaml::text);
     entries.extend((!instance.notes.is_empty()).then(|| ("Instance notes", Yaml::list(lines))));
     let private = &instance.os_params_private;

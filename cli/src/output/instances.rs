@@ -34,7 +34,7 @@ const ALIASES: &str = "be/memory be/maxmem be/vcpus oper_vcpus disk.size/0 disk.
 pub(crate) const OWN: &str = "memory network age blocked pending disk.ids oper_ips uptime cpu_time resident_memory \
     cpu_use cpu_wait starved \
     disk_read disk_written net_received net_sent pause_cause restart_attempts recovery project notes \
-    last_upload proven_restore";
+    last_upload proven_restore standby";
 
 /// The field for which the guests' agents must be asked.
 pub(crate) const AGENT_FIELD: &str = "oper_ips";

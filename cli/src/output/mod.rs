@@ -4,6 +4,7 @@
 
 pub(crate) mod access;
 pub(crate) mod audit;
+pub(crate) mod backup_files;
 pub(crate) mod burnin;
 pub(crate) mod cluster;
 mod defaults;

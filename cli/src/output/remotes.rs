@@ -1,6 +1,11 @@
-//! Fields of `gnt-backup status`, `remote list` and `remote backups`.
+//! Fields of `gnt-backup status`, `remote list`, `remote backups` and `standby list`.
 
-use muster_proto::v1::{BackupLabel, OffsiteTask, RemoteBackup, RemoteInfo, RemoteSettings};
+use std::collections::BTreeMap;
+
+use muster_proto::v1::{
+    BackupLabel, OffsiteTask, RemoteBackup, RemoteInfo, RemoteSettings, StandbyInfo, StandbySettings,
+    StandbyState,
+};
 
 use super::{
     fields::{Field, field},
@@ -9,6 +14,23 @@ use super::{
 
 fn settings(info: &RemoteInfo) -> RemoteSettings {
     info.settings.clone().unwrap_or_default()
+}
+
+/// Lists the flags of `gnt-backup standby follow` that give this selection and these mappings.
+fn follow_flags(settings: &StandbySettings) -> Vec<String> {
+    let mut flags = Vec::from_iter(settings.instances.iter().map(|name| format!("--instances={name}")));
+    flags.extend(settings.pool.iter().filter(|it| *it != "none").map(|pool| format!("--pool={pool}")));
+    let StandbySettings { pools, networks, projects, hv, be, .. } = settings;
+    for (flag, pairs) in [
+        ("--map-pool=", pools),
+        ("--map-network=", networks),
+        ("--map-project=", projects),
+        ("-H", hv),
+        ("-B", be),
+    ] {
+        flags.extend(BTreeMap::from_iter(pairs).iter().map(|(name, value)| format!("{flag}{name}={value}")));
+    }
+    flags
 }
 
 fn mode(info: &RemoteInfo) -> &'static str {
@@ -34,6 +56,15 @@ pub(crate) const FIELDS: &[Field<RemoteInfo>] = &[
     field("bandwidth", "Bandwidth", |it: &RemoteInfo| Value::number(settings(it).bandwidth())),
     field("parallel", "Parallel", |it: &RemoteInfo| Value::number(settings(it).parallel())),
     field("window", "Window", |it: &RemoteInfo| Value::Span(settings(it).window_ms())),
+    field("follow_every", "Follow_every", |it: &RemoteInfo| {
+        Value::optional(it.following.as_ref().and_then(|it| it.every_ms), Value::Span)
+    }),
+    field("follow_max_age", "Follow_max_age", |it: &RemoteInfo| {
+        Value::optional(it.following.as_ref().and_then(|it| it.max_age_ms), Value::Span)
+    }),
+    field("follow_settings", "Follow_settings", |it: &RemoteInfo| {
+        Value::optional(it.following.as_ref().map(follow_flags), Value::List)
+    }),
 ];
 
 fn label(backup: &RemoteBackup) -> BackupLabel {
@@ -76,4 +107,24 @@ pub(crate) const TASK_FIELDS: &[Field<OffsiteTask>] = &[
     field("status", "Status", |it: &OffsiteTask| Value::text(&it.status)),
     field("last", "Last", |it: &OffsiteTask| Value::optional(it.last_ms, Value::Time)),
     field("detail", "Detail", |it: &OffsiteTask| Value::text(&it.detail)),
+];
+
+fn held(info: &StandbyInfo, value: fn(&StandbyState) -> Value) -> Value {
+    info.state.as_ref().map_or(Value::Absent, value)
+}
+
+pub(crate) const STANDBY_DEFAULT: &[&str] =
+    &["name", "remote", "generation", "time", "age", "status", "detail"];
+
+pub(crate) const STANDBY_FIELDS: &[Field<StandbyInfo>] = &[
+    field("name", "Instance", |it: &StandbyInfo| Value::text(&it.instance)),
+    field("remote", "Remote", |it: &StandbyInfo| Value::text(&it.remote)),
+    field("generation", "Generation", |it: &StandbyInfo| held(it, |it| Value::number(it.generation))),
+    field("time", "Data_from", |it: &StandbyInfo| held(it, |it| Value::Time(it.data_ms))),
+    field("age", "Age", |it: &StandbyInfo| Value::optional(it.age_ms, Value::Span)),
+    field("status", "Status", |it: &StandbyInfo| Value::text(&it.status)),
+    field("detail", "Detail", |it: &StandbyInfo| Value::text(&it.detail)),
+    field("stopped", "Source_stopped", |it: &StandbyInfo| held(it, |it| Value::Bool(it.did_shutdown))),
+    field("id", "ID", |it: &StandbyInfo| held(it, |it| Value::text(&it.backup))),
+    field("source_uuid", "Source_UUID", |it: &StandbyInfo| held(it, |it| Value::text(&it.source))),
 ];

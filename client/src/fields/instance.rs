@@ -86,6 +86,9 @@ fn identity() -> Vec<Field> {
             "Time of its last passed restore drill",
             |it| json!(it.proven_ms.map(seconds)),
         ),
+        Field::new("standby", "Standby", Kind::Text, "Remote that it follows as a standby instance", |it| {
+            json!(it.standby.as_ref().map(|held| &held.remote))
+        }),
         Field::new("ctime", "CTime", Kind::Time, "Time of creation", |it| json!(seconds(it.created_ms))),
         Field::new("mtime", "MTime", Kind::Time, "Time of the last change", |it| {
             json!(seconds(it.modified_ms.max(it.created_ms)))

@@ -86,6 +86,10 @@ fn of_remote(
     if matches!(task, Some(RemoteTask::Open { .. } | RemoteTask::TakeOver { .. })) {
         return None;
     }
+    // The writer prunes without regard to its followers, so a backup may vanish during a download.
+    if task.is_none() && remote.is_read_only && remote.following().is_some() {
+        return None;
+    }
     if error.contains(SUPERSEDED) {
         // A job from before this cluster's own take-over says nothing about it.
         return (task?.claim() == remote.state.claim).then(|| OffsiteChange::Superseded(name.clone()));
@@ -182,7 +186,7 @@ pub fn of_failed_job(cluster: &Cluster, job: &FailedJob<'_>) -> Option<Edit> {
     let counts = match task.kind {
         _ if job.is_automatic => true,
         _ if !job.has_begun => false,
-        TaskKind::Drill => true,
+        TaskKind::Drill | TaskKind::Standby | TaskKind::Follow => true,
         TaskKind::Check => !job.is_canceled,
         TaskKind::Backup | TaskKind::Prune | TaskKind::Save | TaskKind::Upload => {
             tasks::is_due(cluster, &task, job.now_ms)

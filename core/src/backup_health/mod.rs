@@ -6,4 +6,5 @@
 //! | [`tasks`] | the backups, uploads, drills and upkeep that are due, and the evidence against each |
 
 pub mod evidence;
+pub mod standbys;
 pub mod tasks;

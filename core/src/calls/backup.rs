@@ -5,7 +5,7 @@ use std::slice::from_ref;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Description, DumpName, Feature, GuestEffect, RemoteTask};
+use super::{Description, DiskUpdate, DumpName, Feature, GuestEffect, RemoteTask, StandbyCopy};
 use crate::{
     names::GenerationName,
     node_access::FilePath,
@@ -28,7 +28,7 @@ pub struct GenerationRef {
     pub name: GenerationName,
 }
 
-/// A call about snapshots or backup generations.
+/// A call about snapshots, backup generations or standby instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "action")]
 pub enum BackupCall {
@@ -71,12 +71,29 @@ pub enum BackupCall {
     AwaitAgent { instance: Uuid, timeout_ms: u64 },
     /// Deletes the logs of a drill's guest, which would displace those of real instances.
     DropLogs { instance: Uuid },
+    /// Settles a standby instance, and then downloads and verifies the segments in which a backup differs from it. Its
+    /// volumes stay as they are.
+    StageUpdate {
+        copy: StandbyCopy,
+        remote: Box<RemoteAccess>,
+        snapshot: SnapshotId,
+        updates: Vec<DiskUpdate>,
+    },
+    /// Makes the volumes of a standby instance hold this content, or fails: it completes an interrupted update, and applies a
+    /// staged one that leads there. The output lists the volumes as `same`.
+    SettleStandby { copy: StandbyCopy },
+    /// Deletes what the node has noted and staged for a standby instance.
+    ForgetStandby { instance: Uuid, generation: u64 },
 }
 
 fn numbers(names: &[GenerationName]) -> String {
     let numbers =
         Vec::from_iter(names.iter().filter_map(GenerationName::parts).map(|(_, number)| number.to_string()));
     format!("generation{} {}", if names.len() == 1 { "" } else { "s" }, numbers.join(", "))
+}
+
+fn of_standby(text: String, instance: Uuid) -> Description<'static> {
+    Description::new(text).about(instance).needs(5, Feature::STANDBYS)
 }
 
 impl BackupCall {
@@ -110,6 +127,16 @@ impl BackupCall {
                     false => described.needs(4, Feature::OFFSITE),
                 }
             }
+            BackupCall::StageUpdate { copy, remote, .. } => {
+                of_standby(format!("download the changes from remote {}", remote.name), copy.instance)
+                    .copying(true)
+            }
+            BackupCall::SettleStandby { copy } => {
+                of_standby(format!("settle the disks of {}", copy.instance), copy.instance).copying(true)
+            }
+            BackupCall::ForgetStandby { instance, .. } => {
+                of_standby(format!("end the updates of {instance}"), *instance)
+            }
             BackupCall::DropLogs { instance } => Description::new(format!("clear the logs of {instance}"))
                 .about(*instance)
                 .needs(4, Feature::OFFSITE),
@@ -118,7 +145,14 @@ impl BackupCall {
                 .copying(true)
                 .needs(4, Feature::OFFSITE),
         };
-        description.using(self.copies().iter().flat_map(|it| [&it.from, &it.to]))
+        description.using(self.volumes())
+    }
+
+    fn volumes(&self) -> Vec<&VolumeRef> {
+        if let BackupCall::StageUpdate { copy, .. } | BackupCall::SettleStandby { copy } = self {
+            return copy.volumes().collect();
+        }
+        self.copies().iter().flat_map(|it| [&it.from, &it.to]).collect()
     }
 
     pub fn copies(&self) -> &[VolumeCopy] {

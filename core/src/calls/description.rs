@@ -36,6 +36,7 @@ impl Feature {
     pub const BACKUPS: &str = "snapshots, backup generations or imports from a path";
     pub const GANETI: &str = "imports from Ganeti";
     pub const IMAGES: &str = "uploaded images";
+    pub const STANDBYS: &str = "standby instances";
     pub const OFFSITE: &str = "remotes or restore drills";
     pub const LINEAGE: &str = "the safeguards for checks, pruning and take-overs of remotes";
 }

@@ -42,6 +42,7 @@ mod mirror;
 mod node;
 mod offsite;
 mod os;
+mod standby;
 mod volume;
 
 pub use adjustment::Adjustment;
@@ -56,6 +57,7 @@ pub use mirror::{Guard, MirrorCall, MirrorLink, MirrorStatus, ResyncOffer, Sync}
 pub use node::NodeCall;
 pub use offsite::{OffsiteCall, RemoteTask};
 pub use os::{DumpName, Dumps, OsContext};
+pub use standby::{DiskUpdate, StandbyCopy, StandbyDisk};
 pub use volume::{DiskMove, VolumeCall, disk_path_key};
 
 /// The active jobs, as the master reports them in its handshake. A node terminates the hook runs of all other jobs.
@@ -256,7 +258,8 @@ pub struct Output {
     pub boot_id: Option<String>,
     /// What mirrors do, by the copy's uuid.
     pub mirrors: BTreeMap<Uuid, MirrorStatus>,
-    /// Copies that are the same as their disks, which is more than to miss no write.
+    /// Replicas that are the same as their disks, which is more than to miss no write; or the volumes of a standby instance
+    /// that hold its backup.
     pub same: BTreeSet<Uuid>,
     /// The specification of a running guest.
     #[serde(default, skip_serializing_if = "Option::is_none")]

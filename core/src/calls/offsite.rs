@@ -130,7 +130,8 @@ impl Call {
             Call::Node(_, NodeCall::Backup(BackupCall::Remote { remote, task })) => {
                 Some((remote, Some(task)))
             }
-            Call::Master(MasterCall::CopyImage {
+            Call::Node(_, NodeCall::Backup(BackupCall::StageUpdate { remote, .. }))
+            | Call::Master(MasterCall::CopyImage {
                 from: CopyEndpoint::Backup(BackupImage::Remote { remote, .. }),
                 ..
             }) => Some((remote, None)),
@@ -144,7 +145,8 @@ impl Call {
             Call::Node(_, NodeCall::Backup(BackupCall::Remote { remote, task })) => {
                 Some((remote, Some(task)))
             }
-            Call::Master(MasterCall::CopyImage {
+            Call::Node(_, NodeCall::Backup(BackupCall::StageUpdate { remote, .. }))
+            | Call::Master(MasterCall::CopyImage {
                 from: CopyEndpoint::Backup(BackupImage::Remote { remote, .. }),
                 ..
             }) => Some((remote, None)),

@@ -20,6 +20,8 @@ pub struct DirectChange {
     /// The request's fields, without secrets.
     pub request: BTreeMap<String, String>,
     pub reason: String,
+    /// The project of the data that it concerns.
+    pub project: Option<String>,
     pub effects: Vec<JobEffect>,
 }
 
@@ -39,7 +41,14 @@ impl DirectChange {
             node: cluster.master.clone(),
             phase,
             prefix: String::new(),
-            env: direct_env(cluster, self.op_id, &self.target, caller, &self.reason).with(summary.env()),
+            env: direct_env(
+                cluster,
+                self.op_id,
+                &self.target,
+                (caller, self.project.as_deref()),
+                &self.reason,
+            )
+            .with(summary.env()),
             policy: cluster.hooks.of(&phase.directory(GLOBAL_PREFIX)),
             probe: false,
             global: Some(GlobalRun::new(phase, &cluster.hooks, summary.kinds.iter().copied())),

@@ -28,7 +28,9 @@ impl FollowUps {
         let (mut current, mut previous_stage) = (None, 0..0);
         // The parent releases its locks, so another job can come between it and a child.
         let mut precondition = parent.context.precondition;
-        for FollowUp { op, after, stage, follows_failure, dry_run, object, assumes } in self.operations {
+        for FollowUp { op, after, stage, follows_failure, dry_run, object, assumes, needs_result: _ } in
+            self.operations
+        {
             if std::mem::replace(&mut current, stage) != stage {
                 previous_stage = previous_stage.end..submissions.len();
             }

@@ -134,7 +134,7 @@ pub(super) fn direct_file(change: &DirectChange, cluster: &Cluster, caller: &Cal
             uuid: Uuid::nil(),
             user: &caller.job_user(),
             caller: Some(caller),
-            project: None,
+            project: change.project.as_deref(),
             reason: &change.reason,
             dry_run: false,
             repair: false,

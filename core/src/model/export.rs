@@ -11,8 +11,8 @@ use crate::{
     devices::{DeviceName, Mac, Slot},
     model::backup::Generation,
     names::{InstanceName, NetworkName, NodeName, OsName},
-    params::GroupNames,
-    params::{DiskParams, NicParams, Overrides},
+    params::{DiskParams, GroupNames, NicParams, Overrides},
+    storage::PoolName,
     tags::Tags,
 };
 
@@ -94,6 +94,9 @@ pub struct ExportedDisk {
     pub name: Option<DeviceName>,
     pub slot: Slot,
     pub size_mib: u64,
+    /// `None` if the backup is from before 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<PoolName>,
     #[serde(default, skip_serializing_if = "Overrides::is_empty")]
     pub params: Overrides<DiskParams>,
     /// Whether it had been recreated and was still empty. Until the export's commit, only the first is known.

@@ -13,6 +13,7 @@ use crate::{
     model::Snapshot,
     names::{InstanceName, NodeName, OsName},
     notes::Notes,
+    offsite::StandbyState,
     params::{BeParams, DiskParams, HvParams, NicParams, OsParams, Overrides, PrivateOsParams},
     tags::Tags,
 };
@@ -227,6 +228,9 @@ pub struct Instance {
     pub project: Uuid,
     #[serde(default, skip_serializing_if = "Notes::is_empty")]
     pub notes: Notes,
+    /// Set while it is a standby instance, which only follows the backups of another cluster's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<Box<StandbyState>>,
 }
 
 impl Instance {

@@ -5,11 +5,15 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{BackupHistory, Damage, Failure, Offsite, Proof, Remote, TaskKey, Upload, UploadHead};
+use super::{
+    BackupHistory, Damage, Failure, Following, Offsite, Proof, Remote, RemoteState, TaskKey, TaskKind,
+    Upload, UploadHead,
+};
 use crate::names::RemoteName;
 
-/// The most failures that a remote keeps. Beyond its own, they are of uploads of removed instances.
-const REMOTE_FAILURES_MAX: usize = 64;
+/// The most failures that a remote keeps. Beyond its own, they are of uploads of removed instances, and of
+/// standby instances that could not be created.
+pub(crate) const REMOTE_FAILURES_MAX: usize = 64;
 
 /// An edit of [`Offsite`]. Each leaves alone what concurrent jobs may change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +60,10 @@ pub enum OffsiteChange {
     RemoteFailure(RemoteName, TaskKey, Option<Box<Failure>>),
     /// Sets whether a restore of the site is to start an instance.
     AwaitsStart(Uuid, bool),
+    /// Sets how a remote is followed, and forgets the failed creations of standby instances.
+    Follow(RemoteName, Option<Box<Following>>),
+    /// Sets whether the standby instance of a source has been promoted or removed.
+    SourceEnded(RemoteName, Uuid, bool),
     HistoryRemove(Uuid),
 }
 
@@ -97,6 +105,8 @@ impl OffsiteChange {
             | Self::TakenOver { .. }
             | Self::Superseded(_)
             | Self::Unsaved(_)
+            | Self::Follow(..)
+            | Self::SourceEnded(..)
             | Self::RemoteFailure(..) => None,
             Self::Uploaded { instance, .. }
             | Self::Proven(instance, _)
@@ -154,17 +164,15 @@ impl OffsiteChange {
             Self::InstanceFailure(instance, task, failure) => {
                 offsite.change_history(instance, |it| set_failure(&mut it.failures, &task, failure))
             }
-            Self::RemoteFailure(name, task, failure) => offsite.change_remote(&name, |it| {
-                let failures = &mut it.state.failures;
-                set_failure(failures, &task, failure);
-                if failures.len() > REMOTE_FAILURES_MAX
-                    && let Some(oldest) = failures.iter().position(|it| it.task.instance.is_some())
-                {
-                    failures.remove(oldest);
-                }
-            }),
+            Self::RemoteFailure(name, task, failure) => {
+                offsite.change_remote(&name, |it| it.state.set_failure(&task, failure))
+            }
             Self::AwaitsStart(instance, awaits) => {
                 offsite.change_history(instance, |it| it.awaits_start = awaits)
+            }
+            Self::Follow(name, following) => offsite.change_remote(&name, |it| it.state.follow(following)),
+            Self::SourceEnded(name, source, has_ended) => {
+                offsite.change_remote(&name, |it| it.state.end_source(source, has_ended))
             }
             Self::HistoryRemove(instance) => drop(offsite.histories.remove(&instance)),
         }
@@ -174,6 +182,30 @@ impl OffsiteChange {
 fn set_failure(failures: &mut Vec<Failure>, task: &TaskKey, failure: Option<Box<Failure>>) {
     failures.retain(|it| it.task != *task);
     failures.extend(failure.map(|it| *it));
+}
+
+impl RemoteState {
+    fn set_failure(&mut self, task: &TaskKey, failure: Option<Box<Failure>>) {
+        set_failure(&mut self.failures, task, failure);
+        if self.failures.len() > REMOTE_FAILURES_MAX
+            && let Some(oldest) = self.failures.iter().position(|it| it.task.instance.is_some())
+        {
+            self.failures.remove(oldest);
+        }
+    }
+
+    fn follow(&mut self, following: Option<Box<Following>>) {
+        self.following = following;
+        self.failures.retain(|it| it.task.kind != TaskKind::Standby);
+    }
+
+    fn end_source(&mut self, source: Uuid, has_ended: bool) {
+        if has_ended {
+            self.ended_sources.insert(source);
+        } else {
+            self.ended_sources.remove(&source);
+        }
+    }
 }
 
 impl Offsite {

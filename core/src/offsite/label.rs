@@ -39,6 +39,13 @@ pub struct Segments {
     pub owner: Option<Uuid>,
 }
 
+impl Segments {
+    /// Whether two disks of the same size have the same data.
+    pub fn is_same_as(&self, other: &Segments) -> bool {
+        self.count == other.count && self.sha256 == other.sha256
+    }
+}
+
 /// The content of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kind {

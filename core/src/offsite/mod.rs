@@ -9,12 +9,14 @@ mod label;
 mod location;
 mod secrets;
 mod shared;
+mod standby;
 mod state;
 mod task;
 #[cfg(test)]
 mod tests;
 mod writing;
 
+pub(crate) use self::change::REMOTE_FAILURES_MAX;
 pub use self::{
     batch::{BATCH_MAX, Batch, Candidate, Cohort, PlannedSnapshot},
     catalog::{Catalog, Listing, Page, RemoteBackup, Selection},
@@ -25,6 +27,7 @@ pub use self::{
     location::{Backend, Location},
     secrets::Secrets,
     shared::{Reduction, Rewrite, SharedRecord, SharedTags},
+    standby::{Following, Interest, Offer, StandbyState},
     state::{BackupHistory, Damage, Offsite, Proof, Remote, RemoteAccess, RemoteState, Upload, UploadHead},
     task::{Failure, TaskKey, TaskKind},
     writing::{LOST, REMOTE_DAMAGED, SUPERSEDED, TakeOver},

@@ -1,11 +1,14 @@
 //! The remotes in the configuration, and each instance's last upload and drill.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Failure, Location, RemoteBackup, Secrets, TaskKey};
+use super::{Failure, Following, Location, RemoteBackup, Secrets, TaskKey};
 use crate::{
     names::{NodeName, RemoteName},
     refusal::Refusal,
@@ -54,6 +57,12 @@ pub struct RemoteState {
     pub checked_ms: Option<u64>,
     pub damage: Option<Damage>,
     pub failures: Vec<Failure>,
+    /// Set while this cluster keeps standby instances of the backups there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub following: Option<Box<Following>>,
+    /// The sources whose standby instances were promoted or removed. They get no new one by themselves.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub ended_sources: BTreeSet<Uuid>,
 }
 
 /// Evidence that a remote has lost data. It stays until a check disproves it.
@@ -175,6 +184,17 @@ impl Offsite {
         } else {
             format!("remote {name} is read-only until you run gnt-backup remote take-over {name}")
         }))
+    }
+
+    /// Returns a remote with the settings by which it is followed.
+    pub fn followed(&self, name: &RemoteName) -> Result<(&Remote, &Following), Refusal> {
+        let remote = self.remote(name)?;
+        let following = remote.following().ok_or_else(|| {
+            Refusal::wrong_state(format!(
+                "remote {name} is not followed: run gnt-backup standby follow {name}"
+            ))
+        })?;
+        Ok((remote, following))
     }
 
     /// Returns the time of the newest generation of an instance that was uploaded to any remote.

@@ -15,6 +15,10 @@ pub enum TaskKind {
     Save,
     Upload,
     Drill,
+    /// The listing of a followed remote, which is no job.
+    Follow,
+    /// The update of a standby instance. Until that exists, the key has the UUID of its source.
+    Standby,
 }
 
 impl TaskKind {
@@ -26,6 +30,8 @@ impl TaskKind {
             TaskKind::Save => "save-config",
             TaskKind::Upload => "upload",
             TaskKind::Drill => "drill",
+            TaskKind::Follow => "follow",
+            TaskKind::Standby => "standby",
         }
     }
 }

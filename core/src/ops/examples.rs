@@ -6,6 +6,7 @@ mod clones;
 mod creations;
 mod firewall;
 mod guest_setup;
+mod standbys;
 mod storage;
 mod teams;
 
@@ -14,6 +15,7 @@ pub use self::clones::clones;
 pub use self::creations::creations;
 pub use self::firewall::with_firewall;
 pub use self::guest_setup::{SECRET, cloud_init, image, private_params, with_image};
+pub use self::standbys::{STANDBY, following, offered, standby_update, with_standby};
 pub use self::storage::{ceph_on_offline_node, in_pool, pool, with_pools};
 pub use self::teams::{BLUE, label, with_team};
 
@@ -205,6 +207,7 @@ fn instance(
         cloud_init: Default::default(),
         os_is_image: false,
         disks_active: false,
+        standby: None,
         snapshots: Vec::new(),
         project: Default::default(),
     }
@@ -266,6 +269,7 @@ pub(crate) fn export(instance: &str, node: &str) -> Export {
     let disk = |(index, size_mib): (usize, u64)| ExportedDisk {
         id: None,
         is_blank: false,
+        pool: None,
         name: DeviceName::parse(DISK_NAMES[index]),
         slot: bus_slot(index),
         size_mib,

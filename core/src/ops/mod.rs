@@ -65,6 +65,7 @@ mod remote;
 mod rules;
 mod schedule;
 mod snapshot;
+mod standby;
 mod storage;
 mod tags;
 pub use schedule::settings::ScheduleSettings;
@@ -529,11 +530,16 @@ operations! {
     firewall::modify::SecurityGroupModify,
     firewall::remove::SecurityGroupRemove,
     firewall::apply::SecurityGroupApply,
+    standby::follow::StandbyFollow,
+    standby::update::StandbyUpdate,
+    standby::promote::InstancePromote,
+    standby::promote_all::BackupPromote,
 }
 
 pub use access::{login_policy_set::FactorRule, project_settings::ProjectSettings};
 pub use backup::choice::BackupChoice;
 pub use backup::export::ExportContext;
+pub use backup::files::{FileAccess, FileRequest};
 pub use backup::{listed::Listed, site::SiteSurvey};
 pub use cluster::balance::BalanceStep;
 pub use cluster::defaults::DefaultsChange;
@@ -558,3 +564,4 @@ pub use os::disk_upload::DiskUpload;
 pub use remote::settings::RemoteSettings;
 pub use rules::prepare::cluster_for;
 pub use rules::{authorize::Authorized, delegation::image_owner};
+pub use standby::{follow::StandbySettings, update::ChosenOffer};

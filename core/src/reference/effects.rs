@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::ops::{
     CheckInput, ClusterModify, EffectKind, InstanceAdd, InstanceFailover, InstanceModify, InstanceMove,
     InstanceRemove, InstanceRestore, JobFacts, NetworkAdd, Op, Operation, ROWS, Row, SnapshotRollback,
-    all_examples,
+    StandbyUpdate, all_examples,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,13 +23,14 @@ pub struct OperationEffects {
 const ALSO_RECONFIGURE: [Row; 3] = [InstanceFailover::ROW, InstanceMove::ROW, InstanceRestore::ROW];
 
 /// The operations that change the firewall if an instance or a network has security groups, which their examples lack.
-const ALSO_CHANGE_FIREWALL: [Row; 6] = [
+const ALSO_CHANGE_FIREWALL: [Row; 7] = [
     InstanceAdd::ROW,
     InstanceModify::ROW,
     InstanceRemove::ROW,
     SnapshotRollback::ROW,
     NetworkAdd::ROW,
     ClusterModify::ROW,
+    StandbyUpdate::ROW,
 ];
 
 /// Lists all operations, in the order of the table.

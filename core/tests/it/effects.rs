@@ -30,14 +30,14 @@ fn fields(record: &impl serde::Serialize, ignored: &[&str]) -> BTreeMap<String, 
 
 /// Returns an instance's settings, with those that it inherits.
 fn settings(cluster: &Cluster, instance: &Instance) -> impl PartialEq {
-    const ELSEWHERE: [&str; 5] = ["name", "primary", "up", "snapshots", "disks"];
-    const BOOKKEEPING: [&str; 5] = ["modified_ms", "serial", "next_mirror_id", "generation", "recovered_ms"];
+    const ELSEWHERE: &[&str] = &["name", "primary", "up", "snapshots", "disks", "standby"];
+    const BOOKKEEPING: &[&str] = &["modified_ms", "serial", "next_mirror_id", "generation", "recovered_ms"];
     let disks = Vec::from_iter(
         instance.disks.iter().map(|disk| fields(disk, &["volume", "mirrors", "was_recreated"])),
     );
     let nics = Vec::from_iter(instance.nics.iter().map(|nic| cluster.nic_params_of(instance, nic)));
     let inherited = (cluster.be_of(instance), cluster.hv_of(instance), nics);
-    (fields(instance, &[ELSEWHERE, BOOKKEEPING].concat()), disks, inherited)
+    (fields(instance, &[ELSEWHERE, BOOKKEEPING].concat()), disks, inherited, instance.standby.is_some())
 }
 
 fn groups(cluster: &Cluster, instance: &Instance) -> Vec<String> {
@@ -117,7 +117,8 @@ fn cluster_changes(old: &Cluster, new: &Cluster) -> Vec<Change> {
             transition,
             access,
         } = cluster;
-        let remotes = Vec::from_iter(offsite.remotes.values().map(|it| (it.access(), it.is_read_only)));
+        let remotes =
+            Vec::from_iter(offsite.remotes.values().map(|it| (it.access(), it.is_read_only, it.following())));
         let settings = (
             uuid,
             name,

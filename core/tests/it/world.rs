@@ -80,7 +80,7 @@ impl World {
         let mut world = World { local: Some(local.clone()), ..World::default() };
         let Some(cluster) = cluster else { return world };
         world.ca = true;
-        world.add_backups(cluster);
+
         world.images.extend(cluster.images.values().map(|image| image.uuid));
         world.master_address.clone_from(&cluster.master_address);
         for node in cluster.nodes.values() {
@@ -110,6 +110,7 @@ impl World {
                 world.open.insert((primary.clone(), instance.uuid), volumes(instance));
             }
         }
+        world.add_backups(cluster);
         for export in cluster.exports.values().filter(|it| it.generation.is_none()) {
             let images =
                 (0..export.disks.len()).map(|index| (Export::image(index), format!("saved {index}")));

@@ -72,6 +72,7 @@ pub(crate) fn start(master: &Master) {
         Task::optional("backup-schedules").run(backup_tasks::run(term.clone(), Scope::Schedules)),
         Task::optional("backup-records").run(backups::records::run(handle.clone())),
         Task::optional("offsite-backups").run(backup_tasks::run(term.clone(), Scope::Offsite)),
+        Task::optional("followed-remotes").run(crate::leader::offsite::run_polls(term.clone())),
         Task::optional("job-history").run(upkeep::run_history(term.clone())),
         Task::optional("scheduled-checks").run(upkeep::run_checks(term.clone())),
         Task::optional("scheduled-verify").run(verify::run_scheduled(term.clone())),

@@ -213,6 +213,7 @@ impl Promotion<'_> {
             watcher: Arc::new(Watcher::load(records)?),
             recovery: Arc::new(Recovery::load(records)?),
             backup_pauses: Default::default(),
+            polls: Default::default(),
             lost_volumes: Default::default(),
             store: self.config.store(),
             sessions: crate::leader::sessions::Sessions::load(records)?,

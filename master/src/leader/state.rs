@@ -20,7 +20,7 @@ use muster_host::{error_chain, lock, wall_clock_ms};
 use muster_proto::transport::Identity;
 
 use super::{
-    backups::Pauses,
+    backups::{Pauses, Polls},
     cluster_handle::ClusterHandle,
     events::{notifications::Notifier, problems::Problems},
     guests::{recovery::Recovery, watcher::Watcher},
@@ -48,6 +48,7 @@ pub(crate) struct LeaderState {
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) recovery: Arc<Recovery>,
     pub(crate) backup_pauses: Pauses,
+    pub(crate) polls: Polls,
     pub(crate) lost_volumes: super::guests::lost_volumes::LostVolumes,
     pub(crate) store: PathBuf,
     pub(crate) problems: Arc<Problems>,

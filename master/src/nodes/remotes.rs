@@ -1,9 +1,11 @@
-//! Asks a node about a backup remote, and sends it configuration backups.
+//! Asks a node about a backup remote, sends it configuration backups, and has it read files from backups.
 
 use std::{sync::Arc, time::Duration};
 
 use muster_core::calls::Feature;
-use muster_proto::v1;
+use muster_proto::v1::{self, node_backup_file_service_client::NodeBackupFileServiceClient};
+use tokio::time::timeout;
+use tonic::{Response, Status, Streaming};
 
 use super::{CallError, NodeClient, link::Link};
 
@@ -11,6 +13,7 @@ const PROTOCOL: u32 = 4;
 /// An older node does not tell which backups a take-over has superseded.
 const LINEAGE_PROTOCOL: u32 = 5;
 const SHARING_PROTOCOL: u32 = 5;
+const FILES_PROTOCOL: u32 = 5;
 /// A client waits for 60 s.
 const LIMIT: Duration = Duration::from_secs(50);
 
@@ -27,6 +30,19 @@ impl NodeClient {
     /// Whether it is connected, and of a release that writes and reads shared snapshots.
     pub(crate) fn shares_snapshots(&self) -> bool {
         self.up().is_some_and(|link| link.info.protocol >= SHARING_PROTOCOL)
+    }
+
+    /// Starts to read files from a backup. The inner error is the node's answer.
+    pub(crate) async fn read_backup_files(
+        &self,
+        request: v1::ReadBackupFilesRequest,
+    ) -> Result<Result<Streaming<v1::BackupFileEvent>, Status>, CallError> {
+        self.require(FILES_PROTOCOL, "single files of backups").await?;
+        let mut service = NodeBackupFileServiceClient::new(self.own_connection().await?);
+        let read = service
+            .read(v1::ReadBackupFilesRequest { context: Some(self.inner.shared.context()), ..request });
+        let silent = |_| CallError::NotReached(format!("no response within {} s", LIMIT.as_secs()));
+        Ok(timeout(LIMIT, read).await.map_err(silent)?.map(Response::into_inner))
     }
 
     pub(crate) async fn query_remote(

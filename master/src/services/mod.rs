@@ -16,12 +16,14 @@
 //! | `explain`, `hookset` | `gnt-hooks explain`, `sync` and `diff` |
 //! | `hook_runs`, `history`, `hook_cases`, `rehearse` | `gnt-hooks run`, `history`, `cases` and `rehearse` |
 //! | `backup`, `command`, `console` | backups and key export, commands and file copies on nodes, guest consoles |
+//! | `offsite`, `backup_files` | remotes and standby instances, and single files of backups |
 //! | `permits` | concurrency limits for expensive requests |
 
 mod access;
 mod access_list;
 mod audit;
 mod backup;
+mod backup_files;
 mod command;
 mod console;
 mod desired_state;
@@ -60,17 +62,17 @@ mod watcher;
 use std::sync::Arc;
 
 use muster_proto::v1::{
-    access_service_server::AccessServiceServer, backup_service_server::BackupServiceServer,
-    command_service_server::CommandServiceServer, desired_state_service_server::DesiredStateServiceServer,
-    firewall_service_server::FirewallServiceServer, health_service_server::HealthServiceServer,
-    hook_runs_service_server::HookRunsServiceServer, hook_set_service_server::HookSetServiceServer,
-    image_service_server::ImageServiceServer, job_filter_service_server::JobFilterServiceServer,
-    job_service_server::JobServiceServer, login_service_server::LoginServiceServer,
-    notification_service_server::NotificationServiceServer, offsite_service_server::OffsiteServiceServer,
-    operation_service_server::OperationServiceServer, ovf_service_server::OvfServiceServer,
-    placement_service_server::PlacementServiceServer, query_service_server::QueryServiceServer,
-    schedule_service_server::ScheduleServiceServer, summary_service_server::SummaryServiceServer,
-    watcher_service_server::WatcherServiceServer,
+    access_service_server::AccessServiceServer, backup_file_service_server::BackupFileServiceServer,
+    backup_service_server::BackupServiceServer, command_service_server::CommandServiceServer,
+    desired_state_service_server::DesiredStateServiceServer, firewall_service_server::FirewallServiceServer,
+    health_service_server::HealthServiceServer, hook_runs_service_server::HookRunsServiceServer,
+    hook_set_service_server::HookSetServiceServer, image_service_server::ImageServiceServer,
+    job_filter_service_server::JobFilterServiceServer, job_service_server::JobServiceServer,
+    login_service_server::LoginServiceServer, notification_service_server::NotificationServiceServer,
+    offsite_service_server::OffsiteServiceServer, operation_service_server::OperationServiceServer,
+    ovf_service_server::OvfServiceServer, placement_service_server::PlacementServiceServer,
+    query_service_server::QueryServiceServer, schedule_service_server::ScheduleServiceServer,
+    summary_service_server::SummaryServiceServer, watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -93,6 +95,7 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
     };
     let routes = Routes::new(OperationServiceServer::new(operation::Operations(master.clone())))
         .add_service(BackupServiceServer::new(backups))
+        .add_service(BackupFileServiceServer::new(backup_files::BackupFiles(term.clone())))
         .add_service(JobServiceServer::new(job::Jobs(handle.clone())))
         .add_service(JobFilterServiceServer::new(job_filters::JobFilters(handle.clone())))
         .add_service(WatcherServiceServer::new(watcher))

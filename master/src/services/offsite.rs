@@ -1,11 +1,17 @@
-//! The service for remotes and the state of uploads and drills.
+//! The service for remotes and the state of uploads, drills and standby instances.
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use muster_core::{certificates::ClientRole::Operator, offsite::Selection, ops::NeededRelease};
-use muster_host::wall_clock_ms;
+use muster_core::{
+    backup_health::standbys,
+    certificates::ClientRole::Operator,
+    model::Cluster,
+    offsite::{Interest, Selection, TaskKind},
+    ops::NeededRelease,
+};
+use muster_host::{lock, wall_clock_ms};
 use muster_proto::{
-    convert::offsite as wire,
+    convert::{offsite as wire, standby::state_info},
     v1::{self, offsite_service_server::OffsiteService},
 };
 use tonic::{Request, Response, Status};
@@ -31,6 +37,41 @@ fn task_info(Decided { task, status, detail, .. }: Decided) -> v1::OffsiteTask {
     }
 }
 
+fn standby_info(
+    cluster: &Cluster,
+    Decided { task, status, detail, .. }: &Decided,
+) -> Option<v1::StandbyInfo> {
+    let name = task.instance.as_ref().filter(|_| task.key.kind == TaskKind::Standby)?;
+    let instance = cluster.instances.get(name).filter(|it| Some(it.uuid) == task.key.instance);
+    let held = instance.and_then(|it| it.standby.as_deref());
+    Some(v1::StandbyInfo {
+        instance: name.to_string(),
+        remote: task.remote.as_ref()?.to_string(),
+        state: held.map(state_info),
+        age_ms: held.map(|it| it.age_ms(wall_clock_ms())),
+        status: status.as_str().to_owned(),
+        detail: detail.clone(),
+    })
+}
+
+/// Lists the sources that get no standby instance only because their newest backup is too old.
+fn skipped_sources(term: &LeaderState, cluster: &Cluster) -> Vec<v1::StandbyInfo> {
+    let (polls, now_ms, mut skipped) = (lock(&term.polls), wall_clock_ms(), Vec::new());
+    for (name, poll) in polls.iter() {
+        let Some(remote) = cluster.offsite.remotes.get(name) else { continue };
+        skipped.extend(standbys::missing(cluster, remote, poll, Interest::TooOld, now_ms).map(|offer| {
+            v1::StandbyInfo {
+                instance: offer.name.to_string(),
+                remote: name.to_string(),
+                status: "skipped".to_owned(),
+                detail: format!("its newest backup is {}", offer.describe(now_ms)),
+                ..v1::StandbyInfo::default()
+            }
+        }));
+    }
+    skipped
+}
+
 impl OffsiteService for Offsite {
     async fn get_offsite_status(
         &self,
@@ -45,7 +86,18 @@ impl OffsiteService for Offsite {
             tasks.retain(|it| it.task.key.instance.is_some_and(|uuid| own.contains(&uuid)));
             remotes.iter_mut().flat_map(|it| &mut it.settings).for_each(|it| it.location = None);
         }
-        Ok(Response::new(v1::OffsiteStatus { remotes, tasks: tasks.into_iter().map(task_info).collect() }))
+        let mut standbys = Vec::from_iter(tasks.iter().filter_map(|it| standby_info(&cluster, it)));
+        if call.is_confined() {
+            // It names other projects, and their networks.
+            remotes.iter_mut().for_each(|it| it.following = None);
+        } else {
+            standbys.extend(skipped_sources(&self.0, &cluster));
+        }
+        Ok(Response::new(v1::OffsiteStatus {
+            remotes,
+            standbys,
+            tasks: tasks.into_iter().map(task_info).collect(),
+        }))
     }
 
     async fn list_remote_backups(

@@ -1,4 +1,4 @@
-//! Carries out the calls about snapshots and backup generations.
+//! Carries out the calls about snapshots, backup generations and standby instances.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use muster_host::error_chain;
 
 use super::{
     Result, capture, directory::Directory, drill, error::check_cancel, generations, inventory, offsite,
-    prune, snapshots,
+    prune, snapshots, standby,
 };
 use crate::{hypervisor::CaptureRequest, node::Node, storage::Task};
 
@@ -60,6 +60,13 @@ pub(crate) fn perform(call: &BackupCall, on: &Arc<Node>, job: u64, task: Task<'_
             drill::await_agent(on, *instance, *timeout_ms, task.cancel)
         }
         BackupCall::DropLogs { instance } => Ok(on.hypervisors.remove_logs(*instance).map(done)?),
+        BackupCall::StageUpdate { copy, remote, snapshot, updates } => {
+            standby::stage(on, copy, (remote, snapshot), updates, task).map(done)
+        }
+        BackupCall::SettleStandby { copy } => standby::settle(on, copy, task),
+        BackupCall::ForgetStandby { instance, generation } => {
+            standby::forget(on, *instance, *generation, task).map(done)
+        }
         BackupCall::Verify { directory, names } => {
             generations::verify(&Directory::own(&on.backup_path(*directory))?, names, task).map(done)
         }

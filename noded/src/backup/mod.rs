@@ -2,7 +2,8 @@
 //!
 //! On the primary, a `capture` holds the disks at one moment, and `changes` finds the chunks that differ from the previous
 //! generation. On the backup node, a `directory` has a `layer` and a list of `sums` for each disk of each generation. A `chain`
-//! reads them as one disk, and `prune` merges them.
+//! reads them as one disk, and `prune` merges them. `files` reads single files from one, and `standby` follows those of another
+//! cluster.
 
 pub(crate) mod calls;
 mod capture;
@@ -12,6 +13,7 @@ mod directory;
 mod drill;
 mod error;
 pub(crate) mod external;
+pub(crate) mod files;
 mod generations;
 pub(crate) mod inventory;
 mod layer;
@@ -20,6 +22,7 @@ pub(crate) mod offsite;
 mod prune;
 mod receiver;
 mod snapshots;
+pub(crate) mod standby;
 pub(crate) mod streams;
 mod sums;
 mod suspicion;

@@ -42,7 +42,7 @@ pub use disk_moves::{DiskMoves, MoveEnd};
 pub use error::{HypervisorError, IoError};
 pub use hotplug_rules::HotplugError;
 pub use muster_core::hypervisor::HypervisorKind;
-pub(crate) use qemu::{configure_replica_timeout, missing_cas_in, watch_host_cpu};
+pub(crate) use qemu::{accel, configure_replica_timeout, kvm_groups, missing_cas_in, watch_host_cpu};
 pub use qemu::{
     decode_tpm_state, enrolment_writes, missing_cas, parse_agent_interfaces, parse_agent_trim,
     secure_boot_writes, thaw_guard_main, tpm_relay_main,

@@ -76,7 +76,7 @@ impl ImageWriter {
     ) -> Result<Self, ImageError> {
         match kind {
             Target::Disk(disk) if length > disk => return Err(ImageError::TooLong { length, disk }),
-            Target::Disk(disk) => clear(&mut target, disk, proceed)?,
+            Target::Disk(disk) => clear(&mut target, 0..disk, proceed)?,
             Target::File => [0, length]
                 .into_iter()
                 .try_for_each(|it| target.file().set_len(it))
@@ -137,10 +137,53 @@ impl ImageWriter {
     }
 }
 
-/// Makes the first `length` bytes of a file or a device read as zeros. Its holes do so already.
-fn clear(target: &mut SparseFile, length: u64, proceed: &mut dyn FnMut() -> bool) -> Result<(), ImageError> {
-    let mut position = 0;
-    while let Some(data) = target.data_in(position..length, 1).map_err(ImageError::Write)? {
+/// A writer that replaces parts of a disk. No part may be cleared or replaced after data was written to it.
+pub(crate) struct Patcher {
+    target: SparseFile,
+    behind: WriteBehind,
+}
+
+impl Patcher {
+    pub(crate) fn new(target: SparseFile) -> Self {
+        Patcher { target, behind: WriteBehind::default() }
+    }
+
+    pub(crate) fn clear(&mut self, range: Range<u64>) -> Result<(), ImageError> {
+        clear(&mut self.target, range, &mut || true)
+    }
+
+    /// Writes data, whose blocks of zeros become holes. It may use the reserve, because half an update is worse.
+    pub(crate) fn replace(&mut self, offset: u64, data: &[u8]) -> Result<(), ImageError> {
+        let mut position = offset;
+        for (start, run) in data_runs(offset, data) {
+            self.clear(position..start)?;
+            let (file, bytes) = (self.target.file(), bytes_u64(run.len()));
+            file.write_all_at(run, start)
+                .and_then(|()| self.behind.wrote(file, bytes))
+                .map_err(ImageError::Write)?;
+            position = start + bytes;
+        }
+        self.clear(position..offset + bytes_u64(data.len()))
+    }
+
+    /// Puts all changes on stable storage.
+    pub(crate) fn end(self) -> Result<(), ImageError> {
+        self.target.file().sync_all().map_err(ImageError::Write)?;
+        page_cache::evict_all(self.target.file());
+        Ok(())
+    }
+}
+
+/// Makes a range of a file or a device read as zeros. Its holes do so already.
+fn clear(
+    target: &mut SparseFile,
+    range: Range<u64>,
+    proceed: &mut dyn FnMut() -> bool,
+) -> Result<(), ImageError> {
+    let mut position = range.start;
+    while position < range.end
+        && let Some(data) = target.data_in(position..range.end, 1).map_err(ImageError::Write)?
+    {
         if !proceed() {
             return Err(ImageError::Cancelled);
         }

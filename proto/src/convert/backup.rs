@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use muster_core::{
-    calls::{BackupCall, BackupImage, DumpName, Dumps, GenerationRef, VolumeCopy},
+    calls::{
+        BackupCall, BackupImage, DiskUpdate, DumpName, Dumps, GenerationRef, StandbyCopy, StandbyDisk,
+        VolumeCopy,
+    },
     devices::VOLUMES_MAX,
     model::{
         Cluster, Export, Snapshot,
@@ -17,6 +20,7 @@ use muster_core::{
 use super::{
     WireError,
     message::{Field, Message, structs, variants, write_list},
+    offsite::list as messages,
 };
 use crate::v1;
 
@@ -122,6 +126,15 @@ variants! {
     Remote { remote, task }
     AwaitAgent { instance, timeout_ms }
     DropLogs { instance }
+    StageUpdate { copy, remote, snapshot, updates as messages }
+    SettleStandby { copy }
+    ForgetStandby { instance, generation }
+}
+
+structs! {
+    DiskUpdate = DiskUpdate { volume, index, size_mib, segments }
+    StandbyCopy = StandbyCopy { instance, generation, disks as messages }
+    StandbyDisk = StandbyDisk { volume, size_mib, segments }
 }
 
 variants! {

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod backup;
+pub mod backup_files;
 pub mod calls;
 mod cloud_init;
 pub mod fields;
@@ -34,6 +35,7 @@ pub mod query;
 mod recovery;
 pub mod rehearsal;
 pub mod releases;
+pub mod standby;
 mod storage;
 
 pub use fields::WireError;

@@ -46,17 +46,17 @@ variants! {
 }
 
 /// A list of messages with an item for each instance or backup. Only the size of a message bounds it.
-mod list {
+pub(super) mod list {
     use super::{Field, WireError};
 
-    pub(super) fn read<W, T: Field<Wire = Option<W>>>(
+    pub(in crate::convert) fn read<W, T: Field<Wire = Option<W>>>(
         field: &'static str,
         wire: Vec<W>,
     ) -> Result<Vec<T>, WireError> {
         wire.into_iter().map(|item| T::read(field, Some(item))).collect()
     }
 
-    pub(super) fn write<W, T: Field<Wire = Option<W>>>(items: Vec<T>) -> Vec<W> {
+    pub(in crate::convert) fn write<W, T: Field<Wire = Option<W>>>(items: Vec<T>) -> Vec<W> {
         items.into_iter().filter_map(Field::write).collect()
     }
 }
@@ -230,5 +230,9 @@ pub fn remote_info(remote: &Remote) -> v1::RemoteInfo {
         append_only: Some(remote.is_append_only),
         read_only: Some(remote.is_read_only),
     };
-    v1::RemoteInfo { name: remote.name.to_string(), settings: settings.write() }
+    v1::RemoteInfo {
+        name: remote.name.to_string(),
+        settings: settings.write(),
+        following: remote.following().and_then(super::standby::settings_info),
+    }
 }

@@ -165,7 +165,6 @@ macro_rules! operations {
 }
 
 operations! {
-    BackupDrill { instance, backup, node, pool, timeout_ms, placement }
     BackupRemove { instance, node, generation, all, uuid }
     BackupVerify { instance, node, generation }
     BurninCheck { instance, rounds_mib }
@@ -191,6 +190,7 @@ operations! {
     InstanceFailover { instance, node, ignore_consistency, fenced, shutdown_timeout_s, placement, recover_generation }
     InstanceFstrim { instance }
     InstanceMigrate { instance, node, ignore_cpu_mismatch, allow_failover, copy_disks, pool, placement }
+    InstancePromote { instance, source_is_stopped, planned, ignore_consistency }
     InstanceReboot { instance, kind, shutdown_timeout_s }
     InstanceRebuild { reinstall, start }
     InstanceReinstall { instance, os, after_shutdown, os_params, os_params_private, os_params_secret, cloud_init, force_variant }
@@ -240,6 +240,7 @@ operations! {
     SecurityGroupRemove { name }
     SnapshotCreate { instance, name }
     SnapshotRemove { instance, name }
+    StandbyFollow { remote, settings, stop }
     StorageAdd { name, kind, params, groups, default_for, no_check }
     StorageModify { name, params, groups, all_groups, default_for }
     StorageRemove { name, abandon }
@@ -253,7 +254,8 @@ operations! {
     by hand: ClientCertificateSign, ClusterInit, ClusterModify, DisksRecreate, InstanceAdd, InstanceModify,
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
         BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile,
-        InstanceApply, InstanceRestore, NetworkApply, SiteRestore, BackupUpload, InstanceWhileStopped, SecurityGroupApply
+        InstanceApply, InstanceRestore, NetworkApply, SiteRestore, BackupUpload, InstanceWhileStopped, SecurityGroupApply,
+        BackupDrill, BackupPromote, StandbyUpdate
 }
 
 #[cfg(test)]

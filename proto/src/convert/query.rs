@@ -205,6 +205,7 @@ pub fn instance_summary(cluster: &Cluster, instance: &Instance) -> v1::InstanceI
         admin_offline: instance.offline,
         disks: instance.data_disks().iter().map(disk).collect(),
         nics: instance.nics.iter().map(nic).collect(),
+        standby: instance.standby.as_deref().map(super::standby::state_info),
         uploaded_ms: cluster.offsite.uploaded_ms(instance.uuid),
         proven_ms: cluster.offsite.proof(instance.uuid).map(|it| it.at_ms),
         ..v1::InstanceInfo::default()

@@ -241,6 +241,8 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.OffsiteService/GetOffsiteStatus", TEAM_READER),
     ("/muster.v1.OffsiteService/ListRemoteBackups", TEAM_OPERATOR),
     ("/muster.v1.OffsiteService/StoreRemoteSecrets", Roles::ADMIN),
+    ("/muster.v1.BackupFileService/ListBackupFiles", TEAM_OPERATOR),
+    ("/muster.v1.BackupFileService/GetBackupFile", TEAM_OPERATOR),
     ("/muster.v1.QueryService/GetMetrics", Roles::READER),
     ("/muster.v1.QueryService/WatchCluster", TEAM_READER),
     ("/muster.v1.QueryService/InstanceConsole", TEAM_OPERATOR),
@@ -318,6 +320,7 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.NodeFirewallService/ReadCounters", Roles::MASTER),
     ("/muster.v1.NodeFirewallService/ListConnections", Roles::MASTER),
     ("/muster.v1.NodeFirewallService/AddConnections", Roles::MASTER),
+    ("/muster.v1.NodeBackupFileService/Read", Roles::MASTER),
     ("/muster.v1.NodeService/ProbeHost", Roles::MASTER),
     ("/muster.v1.NodeService/CheckRestart", Roles::MASTER),
     ("/muster.v1.NodeService/InspectFirmware", Roles::MASTER),
@@ -388,6 +391,9 @@ pub fn purpose(path: &str) -> Option<&'static str> {
         "AccessService/SearchAudit" => "reading the audit trail",
         "HealthService/AddSilence" | "HealthService/RemoveSilence" => "changing silences",
         "OffsiteService/ListRemoteBackups" => "listing the backups on a remote",
+        "BackupFileService/ListBackupFiles" | "BackupFileService/GetBackupFile" => {
+            "reading the files of a backup"
+        }
         "OffsiteService/StoreRemoteSecrets" => "storing the secrets of a remote",
         "NotificationService/ListTargets" => "listing notification targets",
         "NotificationService/SetTarget" | "NotificationService/RemoveTarget" => {

@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 146] = [
+const TABLE: [(&str, Callers); 149] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -95,6 +95,8 @@ const TABLE: [(&str, Callers); 146] = [
     ("/muster.v1.ScheduleService/ListSchedules", READERS),
     ("/muster.v1.FirewallService/ListSecurityGroups", READERS),
     ("/muster.v1.FirewallService/ExplainConnection", READERS),
+    ("/muster.v1.BackupFileService/ListBackupFiles", OPERATORS),
+    ("/muster.v1.BackupFileService/GetBackupFile", OPERATORS),
     ("/muster.v1.OffsiteService/GetOffsiteStatus", READERS),
     ("/muster.v1.OffsiteService/ListRemoteBackups", OPERATORS),
     ("/muster.v1.OffsiteService/StoreRemoteSecrets", ADMINS),
@@ -160,6 +162,7 @@ const TABLE: [(&str, Callers); 146] = [
     ("/muster.v1.NodeService/ReadGaneti", MASTERS),
     ("/muster.v1.NodeService/ReadManifest", MASTERS),
     ("/muster.v1.NodeService/QueryRemote", MASTERS),
+    ("/muster.v1.NodeBackupFileService/Read", MASTERS),
     ("/muster.v1.NodeService/StageConfiguration", MASTERS),
     ("/muster.v1.NodeService/ListBackups", MASTERS),
     ("/muster.v1.HostShutdownService/StopGuests", MASTERS),

@@ -50,7 +50,11 @@ const RULES: [(Rule, &str); 9] = [
          GetStatus WatchEvents ListSchedules GetOffsiteStatus ListSecurityGroups ExplainConnection",
     ),
     (Rule::Read, "GetJob FollowJob"),
-    (Rule::Use, "Submit Preview PlanChange CancelJob RetryJob InstanceConsole InstanceScreen GetInstanceLog"),
+    (
+        Rule::Use,
+        "Submit Preview PlanChange CancelJob RetryJob InstanceConsole InstanceScreen GetInstanceLog \
+         ListBackupFiles GetBackupFile",
+    ),
     (
         Rule::ClusterReader,
         "GetQueue ListJobFilters GetWatcher CompareWithNodes PlanBalance GetCapacity ExportState \
@@ -65,7 +69,7 @@ const RULES: [(Rule, &str); 9] = [
          BeginOidcLogin Login ReportLogin ReportCertificate Health ServerReflection MasterService \
          AgentService HookService NodeService HostShutdownService NodeImageService \
          TransferService NodeCommandService NotificationService AddSilence RemoveSilence \
-         StoreRemoteSecrets CheckOidc NodeFirewallService",
+         StoreRemoteSecrets CheckOidc NodeFirewallService NodeBackupFileService",
     ),
 ];
 
@@ -76,6 +80,7 @@ const TEAM_OPERATIONS: &str = "BACKUP_DRILL BACKUP_UPLOAD INSTANCE_RESTORE OS_AD
     INSTANCE_SNAPSHOT INSTANCE_SNAPSHOT_REMOVE INSTANCE_START INSTANCE_WHILE_STOPPED TAGS_DEL TAGS_SET \
     SECURITY_GROUP_ADD SECURITY_GROUP_APPLY SECURITY_GROUP_MODIFY SECURITY_GROUP_REMOVE";
 const OTHER_OPERATIONS: &str = "ADD_NODE BACKUP_SCHEDULE_ADD BACKUP_SCHEDULE_MODIFY BACKUP_SCHEDULE_REMOVE \
+    BACKUP_PROMOTE BACKUP_STANDBY_FOLLOW BACKUP_STANDBY_UPDATE INSTANCE_PROMOTE \
     BURNIN_CHECK CLUSTER_BURNIN INSTANCE_FSTRIM INSTANCE_TRIM \
     LOGIN_POLICY_SET BACKUP_REMOTE_ADD BACKUP_REMOTE_CHECK BACKUP_REMOTE_MODIFY \
     BACKUP_REMOTE_PRUNE BACKUP_REMOTE_REMOVE BACKUP_REMOTE_SAVE BACKUP_RESTORE_SITE \

@@ -25,7 +25,7 @@ pub(crate) struct Member<'a> {
 
 impl<'a> Member<'a> {
     /// Creates a user with the token `ci`, and a grant unless its flags are empty.
-    fn new(cluster: &'a Cluster, user: &str, grant: &str) -> Self {
+    pub(crate) fn new(cluster: &'a Cluster, user: &str, grant: &str) -> Self {
         cluster.ok(&format!("user add {user} --no-password"));
         if !grant.is_empty() {
             cluster.ok(&format!("grant add --user {user} {grant}"));

@@ -9,7 +9,7 @@ use super::files::{nothing_found, read, sources, top};
 const PAGE_LINES_MAX: usize = 320;
 const GENERATED_PAGE: &str = "docs/hooks/reference.md";
 const COMMAND_PAGES: &str = "docs/reference/commands/";
-const GENERATED_LINES_MAX: usize = 1_600;
+const GENERATED_LINES_MAX: usize = 1_700;
 const ARCHITECTURE_WORDS_MAX: usize = 650;
 /// Created by builds and tests, so absent from a fresh checkout.
 const BUILD_OUTPUT: [&str; 2] = ["target", "tests/.cache"];

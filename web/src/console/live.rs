@@ -3,7 +3,6 @@
 
 use std::{
     collections::HashMap,
-    convert::Infallible,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
@@ -197,7 +196,7 @@ pub(crate) fn events(shown: watch::Receiver<RenderedPage>, since: Option<Instant
         };
         // Without news it is a sign that the page is up to date.
         let text = news(&sent, now.as_ref().unwrap_or(&sent));
-        Some((Ok::<_, Infallible>(Frame::data(Bytes::from(text))), (shown, now.unwrap_or(sent))))
+        Some((Ok(Frame::data(Bytes::from(text))), (shown, now.unwrap_or(sent))))
     });
     let mut response = whole("text/event-stream", String::new());
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));

@@ -15,7 +15,7 @@ use super::{
     guest::{Device, Guests},
     live::{self, Live},
     login::{self, value_of},
-    pages::{Pages, audit, help},
+    pages::{Pages, audit, backup_files, help},
     request::{Values, address},
     rights::{Rights, Roles},
     routes, second_factor,
@@ -123,6 +123,13 @@ impl Console {
                 if is_from_elsewhere(&head.headers) =>
             {
                 return Err(Refusal::new(StatusCode::FORBIDDEN, "open the console from the instance's page"));
+            }
+            // These start a reader, and are audited in the user's name.
+            (&Method::GET, ["backups", _, "files" | "download"]) if is_from_elsewhere(&head.headers) => {
+                return Err(Refusal::new(
+                    StatusCode::FORBIDDEN,
+                    "open the files from the page of the instance's backups",
+                ));
             }
             (&Method::GET | &Method::POST, _) => {}
             _ => {
@@ -276,6 +283,9 @@ impl Console {
                     Ok(None) | Err(_) => false,
                 };
                 self.guests.socket(head, &visit, name, device, is_allowed)
+            }
+            (false, ["backups", name, "download"], _) => {
+                Box::pin(backup_files::download(&visit, head, name)).await
             }
             (false, ["audit.csv"], _) => Box::pin(audit::download(&visit)).await,
             (false, ..) => Ok(document(&visit, &self.pages.render(&visit, path).await?, asked)),

@@ -16,6 +16,8 @@ const GET: &[&str] = &[
     "audit.csv",
     "backups",
     "backups/*",
+    "backups/*/download",
+    "backups/*/files",
     "balance",
     "batch",
     "deferred",

@@ -1,5 +1,5 @@
-//! The manifest of an export, in JSON. Version 3 adds a sequence number and the disks' UUIDs to version 1, that of a plain
-//! export, and to version 2, that of a generation.
+//! The manifest of an export, in JSON. Version 3 adds a sequence number and the disks' UUIDs and pools to version 1, that of a
+//! plain export, and to version 2, that of a generation.
 //!
 //! An import from a path takes its configuration from here, so [`parse`] trusts nothing. `docs/reference/backup-format.md` has the keys.
 
@@ -14,8 +14,8 @@ use crate::{
     devices::{BUS_SLOT_FIRST, DISKS_MAX, DeviceName, Mac, NICS_MAX, Slot},
     model::{Export, ExportedDisk, ExportedNic, Instance, InstanceParams, backup::Generation},
     names::{InstanceName, NetworkName, NodeName, OsName},
-    params::GroupNames,
-    params::{BeParams, DiskParams, HvParams, NicParams, Overrides, ParamChange, resolve},
+    params::{BeParams, DiskParams, GroupNames, HvParams, NicParams, Overrides, ParamChange, resolve},
+    storage::PoolName,
     tags::Tags,
     text::visible_line,
 };
@@ -74,6 +74,8 @@ struct DiskEntry {
     image: String,
     size_mib: u64,
     slot: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pool: Option<PoolName>,
     #[serde(default)]
     parameters: Overrides<DiskParams>,
 }
@@ -107,6 +109,7 @@ pub fn write(export: &Export, instance: &Instance) -> String {
         image: export.image_file(index),
         size_mib: disk.size_mib,
         slot: Some(disk.slot.to_string()),
+        pool: disk.pool.clone(),
         parameters: disk.params.clone(),
     });
     let nics = Vec::from_iter(export.nics.iter().flatten().cloned().map(
@@ -199,6 +202,7 @@ impl Manifest {
                 name,
                 slot,
                 size_mib: entry.size_mib,
+                pool: entry.pool,
                 params: entry.parameters,
                 is_blank: false,
             })

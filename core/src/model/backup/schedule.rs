@@ -204,6 +204,10 @@ impl BackupSchedule {
     }
 
     fn selects_by_label(&self, instance: &Instance) -> bool {
+        // It has the name and the tags of its source, whose own cluster backs it up.
+        if instance.standby.is_some() {
+            return false;
+        }
         let is_chosen =
             |offer: &Offer| offer.projects.contains(&instance.project) && instance.tags.contains(&offer.tag);
         self.offer.as_ref().is_some_and(is_chosen)

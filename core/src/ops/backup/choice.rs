@@ -40,7 +40,7 @@ impl BackupChoice {
         Ok(&cluster.exports[&catalogue.choose(&request)?.id])
     }
 
-    fn find(
+    pub(super) fn find(
         &self,
         cluster: &Cluster,
         name: &InstanceName,

@@ -1,5 +1,7 @@
 //! OP_BACKUP_DRILL: boots a backup in a temporary instance, and records that it works.
 //!
+//! The drill of a standby instance boots a clone of its disks instead, unless it names a backup.
+//!
 //! One commit adds and removes that instance. It therefore counts for the capacity of its node like any that is being
 //! created, but is never listed, and the undo of a failed drill leaves nothing.
 
@@ -17,15 +19,16 @@ use crate::{
     names::{InstanceName, NodeName, RemoteName},
     offsite::{OffsiteChange, Proof},
     ops::{
-        BackupChoice, CheckInput, Condition, ImportSource, Inquiry, InstanceAdd, KnownName, NeededRelease,
-        ObjectKind, Omitted, Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext,
+        BackupChoice, CheckInput, CloneSource, Condition, ImportSource, Inquiry, InstanceAdd, KnownName,
+        NeededRelease, ObjectKind, Omitted, Operation, PlacementOptions, Plan, Properties, Refusal,
+        RequiredRole, Row, SubmitContext,
         common::{
             lookup,
             mirroring::{self, StartOptions},
             plan_parts, volumes,
         },
         examples,
+        instance::add::clone::Original,
     },
     params::{ParamChange, RESET},
     storage::PoolName,
@@ -43,12 +46,21 @@ pub struct BackupDrill {
     pub timeout_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
+    /// Whether it clones a standby instance, which it must then lock. The master fills it in.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_clone: bool,
+}
+
+/// The source of the temporary instance's disks.
+#[derive(Debug)]
+enum Origin {
+    Backup(Box<(ImportSource, Export)>),
+    Standby(Box<Original>),
 }
 
 #[derive(Debug)]
 pub struct Checked {
-    source: ImportSource,
-    export: Export,
+    origin: Origin,
     guest: Instance,
     proof: Proof,
     timeout_ms: u64,
@@ -90,14 +102,20 @@ impl BackupDrill {
     /// Returns the drill of an instance's newest generation.
     pub fn new(instance: InstanceName) -> Self {
         let (backup, placement) = Default::default();
-        BackupDrill { instance, backup, node: None, pool: None, timeout_ms: None, placement }
+        BackupDrill { instance, backup, node: None, pool: None, timeout_ms: None, placement, is_clone: false }
     }
 
-    /// Describes the temporary instance as an import.
+    /// Whether it is to boot a clone of a standby instance.
+    pub(in crate::ops) fn means_standby(&self, cluster: &Cluster) -> bool {
+        let names_backup = BackupChoice { source: None, ..self.backup.clone() } != BackupChoice::default();
+        !names_backup && cluster.instances.get(&self.instance).is_some_and(|it| it.standby.is_some())
+    }
+
+    /// Describes the temporary instance without its source. `node` has that.
     fn creation(
         &self,
         given: CheckInput<'_>,
-        source: &ImportSource,
+        node: &NodeName,
         original: &Instance,
     ) -> Result<InstanceAdd, Refusal> {
         // The data may go only where the original may go now, whatever held when the backup was made.
@@ -106,19 +124,62 @@ impl BackupDrill {
         let template =
             self.pool.as_ref().map_or(Ok(DiskTemplate::File), |it| template_of(given.cluster, it))?;
         Ok(InstanceAdd {
-            primary: Some(self.node.as_ref().unwrap_or(&source.node).clone()),
+            primary: Some(self.node.as_ref().unwrap_or(node).clone()),
             pool: self.pool.clone(),
             disks: Vec::new(),
             no_nics: true,
             os: None,
             hv: ParamChange::from_pairs(HYPERVISOR)?,
             be: ParamChange::from_pairs(BACKEND.into_iter().chain([required]))?,
+            ..InstanceAdd::new(InstanceName::parse(&name).expect("it is a valid name"), template, 0)
+        })
+    }
+
+    fn restore(
+        &self,
+        given: CheckInput<'_>,
+        original: &Instance,
+    ) -> Result<(Origin, Instance, Proof), Refusal> {
+        let (source, export) = self.backup.check(given.cluster, &self.instance, Purpose::Read)?;
+        let generation = export.number().filter(|_| export.belongs_to(original)).ok_or_else(|| {
+            Refusal::invalid(format!("{} is not one of its own generations", export.describe()))
+        })?;
+        let import = InstanceAdd {
             source: Some(ImportSource {
                 omitted: Omitted { tags: true, ..source.omitted },
                 ..source.clone()
             }),
-            ..InstanceAdd::new(InstanceName::parse(&name).expect("it is a valid name"), template, 0)
-        })
+            ..self.creation(given, &source.node, original)?
+        };
+        // It boots as the same machine.
+        let guest = Instance { cloud_init: export.cloud_init.clone(), ..import.check(given)?.instance };
+        let proof = Proof { at_ms: given.context.now_ms, generation, remote: source.remote.clone() };
+        Ok((Origin::Backup(Box::new((source, export))), guest, proof))
+    }
+
+    fn clone_standby(
+        &self,
+        given: CheckInput<'_>,
+        original: &Instance,
+    ) -> Result<(Origin, Instance, Proof), Refusal> {
+        let Some(held) = &original.standby else {
+            return Err(Refusal::conflict("it was promoted after this job was submitted".to_owned()));
+        };
+        // In their own pools, the disks may share their blocks with the clone.
+        let source = CloneSource::new(original.name.clone(), None, self.pool.is_none());
+        let source =
+            CloneSource { keep_tpm: true, omitted: Omitted { tags: true, ..Omitted::default() }, ..source };
+        let mut clone =
+            InstanceAdd { clone_of: Some(source), ..self.creation(given, &original.primary, original)? };
+        clone.expect_source(given.cluster);
+        let checked = clone.check(given)?;
+        let guest = Instance { cloud_init: original.cloud_init.clone(), ..checked.instance };
+        let proof = Proof {
+            at_ms: given.context.now_ms,
+            generation: held.generation,
+            remote: Some(held.remote.clone()),
+        };
+        Ok((Origin::Standby(Box::new(checked.original.expect("a clone has its source"))), guest, proof))
     }
 }
 
@@ -157,6 +218,7 @@ impl Operation for BackupDrill {
     }
 
     fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
+        self.is_clone = self.means_standby(cluster);
         self.backup.inquiry(cluster, &self.instance, Purpose::Read)
     }
 
@@ -166,30 +228,24 @@ impl Operation for BackupDrill {
     }
 
     fn locks(&self) -> Locks {
-        self.backup.lock(self.node.iter().map(LockName::Node).fold(Locks::within_cluster(), Locks::shared))
+        let locks = self.node.iter().map(LockName::Node).fold(Locks::within_cluster(), Locks::shared);
+        if self.is_clone {
+            locks.exclusive(LockName::Instance(&self.instance))
+        } else {
+            self.backup.lock(locks)
+        }
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Checked, Refusal> {
         let original = lookup::instance(given.cluster, &self.instance)?;
-        let (source, export) = self.backup.check(given.cluster, &self.instance, Purpose::Read)?;
-        let generation = export.number().filter(|_| export.belongs_to(original)).ok_or_else(|| {
-            Refusal::invalid(format!("{} is not one of its own generations", export.describe()))
-        })?;
-        let guest = Instance {
-            // It boots as the same machine, and counts for no project's quota.
-            cloud_init: export.cloud_init.clone(),
-            project: Uuid::max(),
-            ..self.creation(given, &source, original)?.check(given)?.instance
-        };
-        let proof = Proof { at_ms: given.context.now_ms, generation, remote: source.remote.clone() };
-        Ok(Checked { source, export, guest, proof, timeout_ms: timeout_ms(self.timeout_ms)? })
+        let (origin, guest, proof) =
+            if self.is_clone { self.clone_standby(given, original)? } else { self.restore(given, original)? };
+        // It counts for no project's quota.
+        let guest = Instance { project: Uuid::max(), ..guest };
+        Ok(Checked { origin, guest, proof, timeout_ms: timeout_ms(self.timeout_ms)? })
     }
 
-    fn plan(
-        &self,
-        given: CheckInput<'_>,
-        Checked { source, export, guest, proof, timeout_ms }: &Checked,
-    ) -> Plan {
+    fn plan(&self, given: CheckInput<'_>, Checked { origin, guest, proof, timeout_ms }: &Checked) -> Plan {
         let (cluster, node, original) =
             (given.cluster, &guest.primary, &given.cluster.instances[&self.instance]);
         let env = Env::new()
@@ -203,8 +259,14 @@ impl Operation for BackupDrill {
         let drop_logs = plan_parts::backup(node, BackupCall::DropLogs { instance: guest.uuid });
         let mut plan = Plan::new().step(drop_logs.clone(), drop_logs.clone());
         plan.condition = Some(Condition::NameIsFree(guest.name.clone()));
-        plan = guest.disks.iter().fold(plan, |plan, disk| volumes::plan_disk(plan, guest, disk));
-        plan = source.plan_images(plan, cluster, export, guest);
+        plan = match origin {
+            Origin::Backup(backup) => {
+                let (source, export) = &**backup;
+                plan = guest.disks.iter().fold(plan, |plan, disk| volumes::plan_disk(plan, guest, disk));
+                source.plan_images(plan, cluster, export, guest)
+            }
+            Origin::Standby(standby) => standby.plan_disks(plan, cluster, guest),
+        };
         plan = mirroring::plan_start(
             plan,
             cluster,

@@ -102,7 +102,7 @@ impl BackupExport {
         let mut export = export.clone();
         if self.context.needs_old_manifest {
             export.sequence = None;
-            export.disks.iter_mut().for_each(|disk| disk.id = None);
+            export.disks.iter_mut().for_each(|disk| (disk.id, disk.pool) = (None, None));
         }
         manifest::write(&export, instance)
     }
@@ -166,6 +166,7 @@ pub(crate) fn exported_disks(instance: &Instance) -> Vec<ExportedDisk> {
         name: disk.name.clone(),
         slot: disk.slot,
         size_mib: disk.size_mib,
+        pool: Some(disk.volume.pool.clone()),
         params: disk.params.clone(),
     });
     disks.collect()

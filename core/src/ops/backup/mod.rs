@@ -5,6 +5,7 @@ pub(super) mod choice;
 mod deletion;
 pub(super) mod drill;
 pub(super) mod export;
+pub(super) mod files;
 mod generation;
 pub(super) mod hardware;
 pub(super) mod listed;

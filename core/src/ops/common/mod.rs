@@ -23,5 +23,6 @@ pub(super) mod project_move;
 pub(super) mod properties;
 pub(super) mod protection;
 pub(super) mod replica_check;
+pub(crate) mod standbys;
 pub(crate) mod survivors;
 pub(super) mod volumes;

@@ -116,6 +116,9 @@ pub struct FollowUp {
     /// Whether it only checks that a later stage could run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
+    /// Whether a dry run of the workflow leaves it out, because it needs what the job in `after` does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_result: bool,
     /// The UUID that its target must have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<uuid::Uuid>,
@@ -136,6 +139,7 @@ impl FollowUp {
             stage: None,
             follows_failure: false,
             dry_run: false,
+            needs_result: false,
             object: None,
             assumes: None,
         }
@@ -149,7 +153,7 @@ impl FollowUp {
     /// Returns a workflow's dry runs. They end with the first real stage, whose effects later ones need.
     pub fn dry_runs(all: &[FollowUp]) -> Vec<FollowUp> {
         let checks = Self::stages(all).take_while(|stage| stage.iter().all(|job| job.dry_run)).count();
-        let jobs = Self::stages(all).take(checks + 1).flatten();
+        let jobs = Self::stages(all).take(checks + 1).flatten().filter(|job| !job.needs_result);
         jobs.map(|job| FollowUp { dry_run: true, ..job.clone() }).collect()
     }
 

@@ -45,6 +45,8 @@ pub struct Properties {
     pub waives_policy: bool,
     /// It records the instances that the nodes have, so no project rule or quota can refuse it.
     pub adopts_state: bool,
+    /// It updates or promotes standby instances, which no other operation may change.
+    pub manages_standbys: bool,
 }
 
 /// A feature that every master candidate must know before it is used.
@@ -72,6 +74,7 @@ impl NeededRelease {
         NeededRelease { release: "0.4.0", feature: "such rights, images or schedules of projects" };
     pub const TEMPORARY_SHUTDOWNS: Self = NeededRelease { release: "0.4.0", feature: "temporary shutdowns" };
     pub const SECURITY_GROUPS: Self = NeededRelease { release: "0.4.0", feature: "security groups" };
+    pub const STANDBYS: Self = NeededRelease { release: "0.4.0", feature: "standby instances" };
     pub const TRIMS: Self = NeededRelease { release: "0.4.0", feature: "trims" };
     pub const BURNINS: Self = NeededRelease { release: "0.4.0", feature: "burn-ins" };
     pub const AWAITED_RESYNCS: Self =

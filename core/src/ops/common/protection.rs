@@ -8,7 +8,10 @@ use crate::{
 /// Refuses to delete a protected instance or the contents of its disks, even in the job that lifts the protection.
 pub(crate) fn check(cluster: &Cluster, effects: &JobEffects) -> Result<(), Refusal> {
     for effect in effects.list.iter().filter(|effect| is_deletion(effect)) {
-        if let Some(before) = effect.instance.as_ref().and_then(|it| it.before.as_ref()) {
+        // A standby instance has no data of its own. It keeps the parameter for the time after its promotion.
+        if let Some(before) = effect.instance.as_ref().and_then(|it| it.before.as_ref())
+            && before.standby.is_none()
+        {
             refuse_protected(cluster, before)?;
         }
     }

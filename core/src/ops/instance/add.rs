@@ -105,8 +105,8 @@ pub struct InstanceAdd {
 pub struct Checked {
     pub(crate) instance: Instance,
     export: Option<Export>,
-    original: Option<Original>,
-    warnings: Vec<String>,
+    pub(crate) original: Option<Original>,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// Returns the requested OS, or else the exported one.
@@ -180,6 +180,7 @@ fn bare_instance(
         notes: op.notes.clone(),
         generation: 0,
         disks_active: false,
+        standby: None,
         snapshots: Vec::new(),
         project: op.project_in(given.cluster)?.uuid,
     })

@@ -12,7 +12,7 @@ use crate::{
     ops::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole,
         Row,
-        common::{hooks, lookup, plan_parts, volumes},
+        common::{hooks, lookup, plan_parts, standbys, volumes},
         examples, snapshot,
     },
 };
@@ -103,6 +103,9 @@ impl Operation for InstanceRemove {
             .edit(Edit::InstanceRemove { instance: instance.name.clone() });
         if given.cluster.offsite.histories.contains_key(&instance.uuid) {
             plan = plan.edit(Edit::Offsite { change: OffsiteChange::HistoryRemove(instance.uuid) });
+        }
+        if let Some(standby) = &instance.standby {
+            plan = plan.edit(standbys::end_source(standby)).cleanup(standbys::forget(instance));
         }
         // Nobody tells a node of the generation of an instance that is gone: guests that may still run are stopped by name.
         for node in left_running(given.cluster, instance) {

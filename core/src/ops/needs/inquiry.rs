@@ -8,7 +8,8 @@ use crate::{
     ganeti::{SourceCluster, SourceInstance},
     names::{InstanceName, NodeName},
     ops::{
-        ClusterReconcile, ExportContext, ImportSource, InstanceAdd, PendingNode, SiteRestore, SubmitContext,
+        BackupPromote, ClusterReconcile, ExportContext, ImportSource, InstanceAdd, PendingNode, SiteRestore,
+        StandbyUpdate, SubmitContext,
     },
     storage::VolumeId,
 };
@@ -42,6 +43,10 @@ pub enum Inquiry<'a> {
     Comparison(&'a mut ClusterReconcile),
     /// An inventory of all instances, from the nodes and a remote.
     Site(&'a mut SiteRestore),
+    /// The backup on a followed remote that a standby instance should have.
+    Offer(&'a mut StandbyUpdate),
+    /// The backups on followed remotes that are newer than the standby instances.
+    Promotion(&'a mut BackupPromote),
 }
 
 /// The parts of a [`SubmitContext`] that admission finds.

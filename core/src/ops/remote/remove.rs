@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     edit::Edit,
     locks::{LockName, Locks},
-    model::Cluster,
+    model::{Cluster, Instance},
     names::RemoteName,
     offsite::{OffsiteChange, Remote},
     ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
@@ -40,6 +40,13 @@ impl Operation for RemoteRemove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Remote, Refusal> {
+        let is_standby = |it: &&Instance| it.standby.as_ref().is_some_and(|it| it.remote == self.name);
+        if let Some(instance) = given.cluster.instances.values().find(is_standby) {
+            return Err(Refusal::in_use(format!(
+                "standby instance {} follows it: promote or remove that first",
+                instance.name
+            )));
+        }
         match given.cluster.backup_schedules.iter().find(|(_, it)| it.remote.as_ref() == Some(&self.name)) {
             Some((schedule, _)) => Err(Refusal::in_use(format!(
                 "backup schedule {schedule} uses it: gnt-backup schedule modify --remote none {schedule}"

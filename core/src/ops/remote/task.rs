@@ -21,6 +21,11 @@ impl TaskKey {
             Some(TaskKey::new(TaskKind::Upload, &op.remote, Some(owner)))
         } else if let Op::BackupDrill(op) = op {
             uuid_of(&op.instance).map(TaskKey::drill)
+        } else if let Op::StandbyUpdate(op) = op {
+            let standby = op.standby(cluster);
+            let remote = op.remote.as_ref().or(standby.map(|(_, held)| &held.remote))?;
+            let uuid = standby.map(|(instance, _)| instance.uuid).or(op.source)?;
+            Some(TaskKey::new(TaskKind::Standby, remote, Some(uuid)))
         } else if let Op::RemoteSave(op) = op {
             Some(TaskKey::new(TaskKind::Save, &op.name, None))
         } else if let Op::RemoteCheck(op) = op {

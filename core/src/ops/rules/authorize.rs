@@ -123,7 +123,8 @@ impl Op {
         // Only the whole configuration knows the images of other projects.
         self.check_confined_values(cluster, project)?;
         // Admission would otherwise settle the choice among the backups of all projects.
-        if let Some(choice) = self.backup_choice().filter(|it| it.source.is_none()) {
+        let clones_standby = matches!(self, Op::BackupDrill(drill) if drill.means_standby(visible));
+        if let Some(choice) = self.backup_choice().filter(|it| it.source.is_none() && !clones_standby) {
             let name = &self.used_instances()[0];
             let purpose = if matches!(self, Op::BackupDrill(_)) { Purpose::Read } else { Purpose::Restore };
             choice.check(visible, name, purpose).map_err(Denial::Unknown)?;

@@ -12,4 +12,5 @@ mod object;
 pub(super) mod plan_rules;
 pub(super) mod prepare;
 mod project_rules;
+mod standbys;
 mod unconfirmed;

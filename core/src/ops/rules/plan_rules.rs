@@ -1,6 +1,6 @@
 //! The rules that hold for the plan of every operation.
 
-use super::{instance_policy, object::target_instance, project_rules};
+use super::{instance_policy, object::target_instance, project_rules, standbys};
 use crate::{
     model::Cluster,
     ops::{
@@ -42,6 +42,9 @@ impl Subject {
             crate::ops::common::survivors::add_checks(plan, cluster, before)?;
             super::unconfirmed::check(plan, cluster, before)?;
         }
+        if !self.properties.manages_standbys && !self.properties.adopts_state {
+            standbys::add_steps(plan, cluster, effects);
+        }
         crate::ops::os::iso::add_fetches(plan, cluster);
         attachments::add_update(plan, effects);
         Ok(())
@@ -54,6 +57,9 @@ impl Subject {
         plan: &Plan,
         effects: &JobEffects,
     ) -> Result<Vec<String>, Refusal> {
+        if !self.properties.manages_standbys && !self.properties.adopts_state {
+            standbys::check(effects)?;
+        }
         let mut warnings = instance_policy::check(given, effects, self.properties.waives_policy)?;
         protection::check(given.cluster, effects)?;
         if !self.properties.adopts_state {

@@ -168,7 +168,8 @@ fn fills_from_saved(effect: &JobEffect, instance: &Instance) -> bool {
         | DataKind::Drill
         | DataKind::Configuration
         | DataKind::Remote
-        | DataKind::Notification => false,
+        | DataKind::Notification
+        | DataKind::Client => false,
     };
     is_saved && destination.kind == DataKind::Disk && destination.instance_uuid == Some(instance.uuid)
 }

@@ -465,6 +465,13 @@ fn rows_of_snapshots() -> Vec<Row> {
         },
         of("OP_INSTANCE_SNAPSHOT_REMOVE", "instance-snapshot-remove"),
         Row { variables: "", ..of("OP_INSTANCE_RESTORE", "instance-restore") },
+        Row {
+            target: "erp1",
+            pre: "node1 node2",
+            post: "node1 node2",
+            variables: "STANDBY_AGE=3599 STANDBY_GENERATION=1 STANDBY_REMOTE=vault",
+            ..of("OP_INSTANCE_PROMOTE", "instance-promote")
+        },
     ]
 }
 

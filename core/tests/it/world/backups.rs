@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
-    calls::{BackupCall, BackupImage, Call, CopyEndpoint, NodeCall, Output, RemoteTask},
+    calls::{BackupCall, BackupImage, Call, CopyEndpoint, NodeCall, Output, RemoteTask, StandbyCopy},
     model::Cluster,
     names::{GenerationName, NodeName},
+    offsite::Segments,
 };
 use uuid::Uuid;
 
@@ -17,6 +18,10 @@ pub(super) struct Backups {
     captured: BTreeSet<Uuid>,
 }
 
+fn downloaded(segments: &Segments) -> String {
+    format!("segments {}", segments.sha256)
+}
+
 impl World {
     pub(super) fn add_backups(&mut self, cluster: &Cluster) {
         for (snapshot, disk) in cluster.instances.values().flat_map(|it| it.snapshot_disks()) {
@@ -25,6 +30,16 @@ impl World {
                 self.at(&snapshot.node, disk.volume.name),
                 File { size_mib: disk.size_mib, content: "saved".to_owned() },
             );
+        }
+        for instance in cluster.instances.values() {
+            for disk in &instance.disks {
+                let Some(segments) = instance.standby.as_ref().and_then(|it| it.segments.get(&disk.id))
+                else {
+                    continue;
+                };
+                let file = File { size_mib: disk.size_mib, content: downloaded(segments) };
+                self.disks.insert(self.at(&instance.primary, disk.volume.name), file);
+            }
         }
         for export in cluster.exports.values() {
             let images =
@@ -64,10 +79,28 @@ impl World {
             BackupCall::Remote { task: RemoteTask::Upload { name, .. }, .. } => {
                 assert!(generations[name].published)
             }
-            BackupCall::Remote { .. } | BackupCall::AwaitAgent { .. } | BackupCall::DropLogs { .. } => {}
+            BackupCall::StageUpdate { copy, .. } => {
+                for disk in &copy.disks {
+                    self.disks.get(&self.at(node, disk.volume.name)).ok_or("no such disk")?;
+                }
+            }
+            BackupCall::SettleStandby { copy } => output.same = self.settle(node, copy)?,
+            BackupCall::ForgetStandby { .. }
+            | BackupCall::Remote { .. }
+            | BackupCall::AwaitAgent { .. }
+            | BackupCall::DropLogs { .. } => {}
             BackupCall::Verify { names, .. } => assert!(names.iter().all(|name| generations[name].published)),
         }
         Ok(output)
+    }
+
+    fn settle(&mut self, node: &NodeName, copy: &StandbyCopy) -> Result<BTreeSet<Uuid>, String> {
+        for disk in &copy.disks {
+            let file = self.disks.get_mut(&self.at(node, disk.volume.name)).ok_or("no such disk")?;
+            assert_eq!(file.size_mib, disk.size_mib);
+            file.content = downloaded(&disk.segments);
+        }
+        Ok(copy.disks.iter().map(|disk| disk.volume.name).collect())
     }
 
     pub(super) fn read_backup(&self, node: &NodeName, image: &BackupImage) -> Result<String, String> {
@@ -76,6 +109,7 @@ impl World {
                 self.read(node, &CopyEndpoint::Disk { disk: disk.clone() })
             }
             BackupImage::Checksums { .. } => Ok("checksums".to_owned()),
+            BackupImage::Remote { segments, .. } => Ok(downloaded(segments)),
             BackupImage::Layer { name, index, .. } => {
                 let published = self
                     .backups
@@ -88,7 +122,6 @@ impl World {
             BackupImage::Changes { .. }
             | BackupImage::Baseline { .. }
             | BackupImage::External { .. }
-            | BackupImage::Remote { .. }
             | BackupImage::Dump { .. } => Err(format!("cannot read {image:?}")),
         }
     }

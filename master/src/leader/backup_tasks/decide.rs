@@ -94,7 +94,8 @@ impl Observed<'_> {
             ));
         }
         let next = task.next.as_ref()?;
-        if let Some(Err(why)) = task.key.remote.as_ref().map(|it| cluster.offsite.writable(it)) {
+        let written = task.key.remote.as_ref().filter(|_| task.key.kind != TaskKind::Standby);
+        if let Some(Err(why)) = written.map(|it| cluster.offsite.writable(it)) {
             return Some(why.message);
         }
         if let Some(why) = (self.obstacle)(&task.key, next) {
@@ -107,7 +108,8 @@ impl Observed<'_> {
             Admission::NodeIsFull => true,
             Admission::TakesTurn => running >= next.parallel,
         };
-        is_full.then(|| format!("other {}s{of_schedule} are running", task.key.kind.as_str()))
+        let kind = if task.key.kind == TaskKind::Standby { "update" } else { task.key.kind.as_str() };
+        is_full.then(|| format!("other {kind}s{of_schedule} are running"))
     }
 
     fn decide(&self, cluster: &Cluster, task: BackupTask, running: u32, admission: Admission) -> Decided {

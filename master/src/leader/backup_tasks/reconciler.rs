@@ -8,14 +8,17 @@ use std::{
 };
 
 use muster_core::{
-    backup_health::tasks::{self, BackupTask, Next},
+    backup_health::{
+        standbys,
+        tasks::{self, BackupTask, Next},
+    },
     engine::Job,
     model::{Cluster, backup::Requester},
     names::NodeName,
     offsite::{Cohort, TaskKey, TaskKind},
     ops::Op,
 };
-use muster_host::wall_clock_ms;
+use muster_host::{lock, wall_clock_ms};
 use tokio::time::sleep;
 
 use super::decide::{Decided, Observed, TaskJob, decide};
@@ -142,7 +145,11 @@ fn decide_with(term: &LeaderState, cluster: &Cluster, scope: Scope, unfinished: 
     let pausing = term.backup_pauses.pausing(cluster, Instant::now());
     let mut all = match scope {
         Scope::Schedules => tasks::scheduled(cluster, now_ms),
-        Scope::Offsite => tasks::offsite(cluster, now_ms, &jobs.keys().collect()),
+        Scope::Offsite => {
+            let mut all = tasks::offsite(cluster, now_ms, &jobs.keys().collect());
+            all.extend(standbys::tasks(cluster, &lock(&term.polls), now_ms));
+            all
+        }
     };
     if all.is_empty() {
         return Vec::new();

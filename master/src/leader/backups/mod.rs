@@ -3,9 +3,11 @@
 mod inventory;
 mod listing;
 mod pauses;
+mod polls;
 pub(crate) mod records;
 
 pub(crate) use self::{
     inventory::{Inventory, inventory},
     pauses::Pauses,
+    polls::Polls,
 };

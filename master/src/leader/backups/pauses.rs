@@ -21,6 +21,7 @@ fn retries(kind: TaskKind) -> RetryPolicy {
         // Every attempt restores all disks.
         TaskKind::Drill => (900, 24 * 3600),
         TaskKind::Check | TaskKind::Prune | TaskKind::Save | TaskKind::Upload => (15, 3600),
+        TaskKind::Follow | TaskKind::Standby => (15, 1800),
     };
     RetryPolicy { first: Duration::from_secs(first_s), max: Duration::from_secs(max_s) }
 }

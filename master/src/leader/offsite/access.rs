@@ -24,7 +24,7 @@ const PAGE_SIZE: u32 = 5000;
 /// The master joins a listing of at most 500,000 backups.
 const PAGES_MAX: usize = 100;
 
-fn unlock(term: &LeaderState, remote: &mut RemoteAccess) -> Result<(), String> {
+pub(crate) fn unlock(term: &LeaderState, remote: &mut RemoteAccess) -> Result<(), String> {
     remote.secrets = term.authority.remote_secrets(remote.secrets_id).ok_or_else(|| {
         format!(
             "this cluster lacks its key: give that and the credentials to gnt-backup remote modify {}",
@@ -57,7 +57,7 @@ fn unreadable(remote: &Remote, why: &str) -> Status {
     Status::failed_precondition(format!("cannot read from remote {}: {}", remote.name, visible_line(why)))
 }
 
-async fn query(
+pub(super) async fn query(
     term: &LeaderState,
     (remote, node): (&Remote, &NodeName),
     selection: Selection,

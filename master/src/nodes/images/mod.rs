@@ -50,6 +50,11 @@ impl NodeClient {
         if link.info.is_protocol_2() {
             return Err(CallError::Incompatible(link.info.needs_upgrade(self.name(), FEATURE)));
         }
+        self.own_connection().await.map(NodeImageServiceClient::new)
+    }
+
+    /// Opens a connection apart from the link, for the data of one transfer.
+    pub(super) async fn own_connection(&self) -> Result<Channel, CallError> {
         let (keepalive, heard) = (self.inner.shared.limits().keepalive, FirstByte::default());
         let channel = match &self.inner.target {
             Target::Unix(path) => connect_unix_once(path, keepalive, &heard).await,
@@ -61,7 +66,7 @@ impl NodeClient {
                 connect_tls_once(*address, &tls, keepalive, &heard).await
             }
         };
-        channel.map(NodeImageServiceClient::new).map_err(|error| CallError::NotReached(error.to_string()))
+        channel.map_err(|error| CallError::NotReached(error.to_string()))
     }
 
     fn image_error(&self, status: &Status) -> CallError {

@@ -1,4 +1,4 @@
-//! Asks the guards before a notification target or a silence changes (hook rule A4).
+//! Asks the guards before a notification target or a silence changes, or files are read from a backup (hook rule A4).
 
 use muster_core::{access::Caller, engine::DirectChange, hooks::NodeAnswer, text::visible_line};
 use muster_host::wall_clock_ms;
@@ -18,6 +18,15 @@ static RUNS: Semaphore = Semaphore::const_new(RUNS_MAX);
 /// # Errors
 /// When a script denies, or there are scripts that cannot be run.
 pub(crate) async fn ask(call: &ClientRequest, change: &DirectChange) -> Result<(), Status> {
+    ask_as(call, &Caller { role: call.who.rights.cluster, ..call.who.caller.clone() }, change).await
+}
+
+/// Does the same for a caller with the role that allows the request.
+pub(crate) async fn ask_as(
+    call: &ClientRequest,
+    caller: &Caller,
+    change: &DirectChange,
+) -> Result<(), Status> {
     let handle = call.term.handle.clone();
     let cluster = handle.cluster()?;
     let action = change.effects.last().map_or("make the change", |effect| &effect.text);
@@ -25,8 +34,7 @@ pub(crate) async fn ask(call: &ClientRequest, change: &DirectChange) -> Result<(
     let permit = RUNS.try_acquire().map_err(|_| {
         Status::resource_exhausted(failed("too many requests are waiting for their hooks; try again later"))
     })?;
-    let caller = Caller { role: call.who.rights.cluster, ..call.who.caller.clone() };
-    let hooks = change.call(&cluster, &caller, wall_clock_ms());
+    let hooks = change.call(&cluster, caller, wall_clock_ms());
     let mut run = RunHooks::of(format!("change-{}/pre/1", Uuid::new_v4().simple()), hooks);
     let mut has_guards = false;
     for (directory, _) in Vec::from_iter(run.global.iter().flat_map(|global| global.directories())) {

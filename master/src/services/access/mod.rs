@@ -6,7 +6,7 @@
 //! | `authenticate`, `oidc` | from certificates, Unix users, tokens and sessions to a caller with rights |
 //! | `call` | what a handler knows of its caller, and the configuration as that caller sees it |
 //! | `audit` | entries for what is not a job |
-//! | `console_hooks`, `change_hooks` | the guards of what is not a job: consoles, and targets and silences |
+//! | `console_hooks`, `change_hooks` | the guards of what is not a job: consoles, targets, silences, files of backups |
 
 mod audit;
 pub(crate) mod authenticate;

@@ -137,6 +137,7 @@ fn described(op_id: &'static str, verb: &str, silence: v1::Silence) -> DirectCha
     DirectChange {
         op_id,
         target: object,
+        project: None,
         request: request.map(|(name, value)| (name.to_owned(), value)).into(),
         reason,
         effects: vec![JobEffect::new(EffectKind::ChangeCluster, format!("{verb} a silence"))],

@@ -12,13 +12,13 @@ use std::{
 use muster_core::offsite::{RemoteAccess, Segments};
 
 use super::{
-    mounted::{self, Stop},
+    mounted::{self, MountedDisk, Stop, Wanted},
     process::{Tick, read_error},
     restic::Restic,
     segments::{self, Names, SEGMENT, Segment, Stored, damaged},
 };
 use crate::{
-    backup::{BackupError, CountingSink, Result, sums::Checksum},
+    backup::{BackupError, CountingSink, Result, Sink, error::check_cancel, sums::Checksum},
     cancel::Cancel,
     disk_data::image::bytes_u64,
     restic::{Cause, Workspace},
@@ -37,7 +37,7 @@ const TICK_PERIOD: Duration = Duration::from_millis(100);
 type DeliverFn<'a> = &'a dyn Fn(&Segment, &Checksum) -> Result<()>;
 
 /// Passes on the segments in an archive, and checks their completeness at the end.
-fn unpack(archive: impl Read, disk_bytes: u64, expected: &Segments, deliver: DeliverFn<'_>) -> Result<()> {
+fn unpack(archive: impl Read, disk_bytes: u64, expected: &Segments, deliver: DeliverFn<'_>) -> Result<Names> {
     let (mut archive, mut found) = (tar::Archive::new(archive), Names::new());
     // A raw iterator does not load extended headers, whose size has no bound.
     for entry in archive.entries().map_err(read_error)?.raw(true) {
@@ -59,7 +59,7 @@ fn unpack(archive: impl Read, disk_bytes: u64, expected: &Segments, deliver: Del
         deliver(&Segment::new(number, data), &digest)?;
         found.insert(number, digest);
     }
-    segments::require_all(&found, expected)
+    segments::require_all(&found, expected).map(|()| found)
 }
 
 pub(in crate::backup) fn data_bytes(segments: &Segments, length: u64) -> u64 {
@@ -69,6 +69,8 @@ pub(in crate::backup) fn data_bytes(segments: &Segments, length: u64) -> u64 {
 struct Download<'a> {
     restic: Restic<'a>,
     stored: &'a Stored,
+    /// The segments that the receiver has already, if it has any.
+    held: Option<&'a Names>,
     /// The offset up to which the disk has been passed on.
     position: &'a Cell<u64>,
     tick: Tick<'a>,
@@ -82,7 +84,7 @@ impl Download<'_> {
         self.restic.start(&words, None, self.tick)
     }
 
-    fn dump(&self) -> Result<()> {
+    fn dump(&self) -> Result<Names> {
         let mut run = self.start_dump(&self.stored.path())?;
         let unpacked = unpack(&mut run, self.stored.bytes, &self.stored.segments, self.deliver);
         // If restic has failed, its error explains the short archive.
@@ -93,12 +95,16 @@ impl Download<'_> {
         unpacked
     }
 
+    fn wanted(&self) -> Wanted<'_> {
+        Wanted { first: self.position.get() / SEGMENT, held: self.held }
+    }
+
     /// Waits until the next segment can be read, or returns restic's reason why it cannot.
     fn probe(&self, names: &Names) -> Result<()> {
-        let Some((number, digest)) = names.range(self.position.get() / SEGMENT..).next() else {
+        let Some((number, digest)) = self.wanted().among(names).next() else {
             return Ok(());
         };
-        let path = format!("{}/{}", self.stored.path(), segments::relative_path(*number, digest));
+        let path = format!("{}/{}", self.stored.path(), segments::relative_path(number, &digest));
         let begun = Instant::now();
         loop {
             match self.start_dump(&path)?.finish(&[0]) {
@@ -114,18 +120,19 @@ impl Download<'_> {
         }
     }
 
-    fn run(&self) -> Result<()> {
+    /// Returns the list of all segments.
+    fn run(&self) -> Result<Names> {
         let (mut names, mut idle_mounts) = (None, 0);
         while self.stored.segments.count > DUMPED_SEGMENTS_MAX && idle_mounts < IDLE_MOUNTS_MAX {
             let before = self.position.get();
             match mounted::read(
                 &self.restic,
-                (self.stored, before / SEGMENT),
+                (self.stored, self.wanted()),
                 &mut names,
                 self.tick,
                 self.deliver,
             ) {
-                Ok(()) => return Ok(()),
+                Ok(()) => return Ok(names.expect("a complete read has the list")),
                 Err(Stop::Failed(error)) => return Err(error),
                 Err(Stop::Interrupted(why)) => {
                     tracing::warn!(remote = %self.restic.remote.name, why, "could not read from restic's mount");
@@ -161,7 +168,50 @@ pub(in crate::backup) fn read(
         })
     };
     let restic = Restic::new(workspace, remote, &never)?;
-    Download { restic, stored, position: &position, tick: &tick, deliver: &deliver }.run()
+    Download { restic, stored, held: None, position: &position, tick: &tick, deliver: &deliver }
+        .run()
+        .map(drop)
+}
+
+/// Passes on the segments of a disk that are not among those `held`, each once and in order. Returns the list of all.
+pub(in crate::backup) fn changes(
+    workspace: &Workspace,
+    remote: &RemoteAccess,
+    (stored, held): (&Stored, &Names),
+    cancel: &Cancel,
+    sink: Sink<'_>,
+) -> Result<Names> {
+    let (position, sink, tick) = (Cell::new(0), RefCell::new(sink), || check_cancel(cancel));
+    let deliver = |segment: &Segment, digest: &Checksum| {
+        let offset = segment.number * SEGMENT;
+        if offset < position.get() || held.get(&segment.number) == Some(digest) {
+            return Ok(());
+        }
+        segment.check(digest)?;
+        position.set(offset + SEGMENT);
+        sink.borrow_mut()(offset, &segment.data)
+    };
+    let restic = Restic::new(workspace, remote, cancel)?;
+    Download { restic, stored, held: Some(held), position: &position, tick: &tick, deliver: &deliver }.run()
+}
+
+/// Mounts disks of one snapshot for random access. `work` must regularly call its second argument, which supervises restic.
+pub(in crate::backup) fn browse(
+    workspace: &Workspace,
+    remote: &RemoteAccess,
+    disks: &[Stored],
+    tick: Tick<'_>,
+    work: impl FnOnce(Vec<MountedDisk>, &mut dyn FnMut() -> Result<()>) -> Result<()>,
+) -> Result<()> {
+    let never = Cancel::default();
+    let restic = Restic::new(workspace, remote, &never)?;
+    let result = mounted::with_disks(&restic, &Vec::from_iter(disks), None, tick, |_, run, disks| {
+        Ok(work(disks, &mut || if run.is_alive()? { Ok(()) } else { Err(run.error("restic has ended")) })?)
+    });
+    result.map_err(|stop| match stop {
+        Stop::Failed(error) => error,
+        Stop::Interrupted(why) => BackupError::Refused(format!("cannot read from restic's mount: {why}")),
+    })
 }
 
 /// Unpacks an archive without a daemon, for the fuzz target. Returns whether it is complete.

@@ -7,7 +7,7 @@
 mod batch;
 pub(super) mod download;
 mod fuse;
-mod mounted;
+pub(super) mod mounted;
 pub(crate) mod pages;
 mod process;
 mod prune;

@@ -8,7 +8,7 @@ use std::{
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     sync::mpsc::{Receiver, RecvTimeoutError, sync_channel},
-    thread,
+    thread::{self, Scope},
     time::Duration,
 };
 
@@ -131,15 +131,50 @@ impl Drop for Ended {
     }
 }
 
-/// Passes on the segments from number `first` on, in order. `names` gets the disk's list once that is known to be right.
-pub(super) fn read(
+/// The segments of a disk that are still to be read.
+#[derive(Clone, Copy)]
+pub(super) struct Wanted<'a> {
+    pub(super) first: u64,
+    pub(super) held: Option<&'a Names>,
+}
+
+impl Wanted<'_> {
+    pub(super) fn among(self, names: &Names) -> impl Iterator<Item = (u64, Checksum)> {
+        let rest = names.range(self.first..).map(|(number, digest)| (*number, *digest));
+        rest.filter(move |(number, digest)| self.held.and_then(|held| held.get(number)) != Some(digest))
+    }
+}
+
+/// A disk in a mount.
+pub(in crate::backup) struct MountedDisk {
+    directory: PathBuf,
+    names: Names,
+    pub(in crate::backup) bytes: u64,
+}
+
+impl MountedDisk {
+    /// Reads and checks a segment; `None` for a hole. It blocks until restic answers or ends.
+    pub(in crate::backup) fn read(&self, number: u64) -> Result<Option<Vec<u8>>> {
+        let Some(digest) = self.names.get(&number) else { return Ok(None) };
+        let segment = fetch(&self.directory, number, digest, self.bytes)
+            .map_err(|error| BackupError::Refused(format!("restic cannot read segment {number}: {error}")))?;
+        segment.check(digest).map(|()| Some(segment.data))
+    }
+}
+
+/// Runs `restic mount` while `work` uses some disks of it. Without a `cache` of its own, it has the node's.
+pub(super) fn with_disks<T>(
     restic: &Restic<'_>,
-    (stored, first): (&Stored, u64),
-    names: &mut Option<Names>,
+    disks: &[&Stored],
+    cache: Option<&Path>,
     tick: Tick<'_>,
-    deliver: &dyn Fn(&Segment, &Checksum) -> Result<()>,
-) -> std::result::Result<(), Stop> {
-    let (mount, cache) = (restic.scratch.path().join(DISKS), private_cache(restic, stored)?);
+    work: impl for<'scope> FnOnce(
+        &'scope Scope<'scope, '_>,
+        &mut Run<'_>,
+        Vec<MountedDisk>,
+    ) -> std::result::Result<T, Stop>,
+) -> std::result::Result<T, Stop> {
+    let mount = restic.scratch.path().join(DISKS);
     make_private_dir(&mount).map_err(io::Error::other)?;
     let backend = match restic.remote.location.backend() {
         Backend::Directory => "local",
@@ -149,37 +184,55 @@ pub(super) fn read(
     };
     let options = [
         format!("--option={backend}.connections={READERS}"),
-        format!("--cache-dir={}", cache.path().display()),
+        format!("--cache-dir={}", cache.unwrap_or(&restic.workspace.cache).display()),
     ];
     let words = ["mount", "--no-lock", "--path-template=%I", &options[0], &options[1], DISKS];
     let result = thread::scope(|scope| {
         // These are dropped before the scope waits for its threads.
         let (mut run, ended) = (restic.start(&words, None, tick)?, Ended(Cancel::default()));
-        let (sender, listing) = sync_channel(1);
-        let (mount, stop) = (&mount, ended.0.clone());
-        scope.spawn(move || {
-            sender.send(find_disk(mount, stored, &stop).and_then(|disk| Ok((list(&disk, stored)?, disk))))
-        });
-        let (found, disk) = receive(&mut run, &listing)?;
-        segments::require_all(&found, &stored.segments)?;
-        let rest =
-            Vec::from_iter(names.insert(found).range(first..).map(|(number, digest)| (*number, *digest)));
-        let readers = Vec::from_iter((0..READERS).map(|reader| {
-            let (sender, segments) = sync_channel(0);
-            let (own, disk) =
-                (Vec::from_iter(rest.iter().skip(reader).step_by(READERS).copied()), disk.clone());
+        let mut mounted = Vec::new();
+        for stored in disks {
+            let (sender, listing) = sync_channel(1);
+            let (mount, stop) = (&mount, ended.0.clone());
             scope.spawn(move || {
-                own.iter()
-                    .all(|(number, digest)| sender.send(fetch(&disk, *number, digest, stored.bytes)).is_ok())
+                sender.send(find_disk(mount, stored, &stop).and_then(|disk| Ok((list(&disk, stored)?, disk))))
             });
-            segments
-        }));
-        for ((_, digest), reader) in rest.iter().zip(readers.iter().cycle()) {
-            deliver(&receive(&mut run, reader)?, digest)?;
+            let (names, directory) = receive(&mut run, &listing)?;
+            segments::require_all(&names, &stored.segments)?;
+            mounted.push(MountedDisk { directory, names, bytes: stored.bytes });
         }
-        Ok(())
+        work(scope, &mut run, mounted)
     });
     // restic leaves its mount behind if it is killed, or if a reader is still busy.
     detach(restic.scratch.path());
     result
+}
+
+/// Passes on the wanted segments in order. `names` gets the disk's list once that is known to be right.
+pub(super) fn read(
+    restic: &Restic<'_>,
+    (stored, wanted): (&Stored, Wanted<'_>),
+    names: &mut Option<Names>,
+    tick: Tick<'_>,
+    deliver: &dyn Fn(&Segment, &Checksum) -> Result<()>,
+) -> std::result::Result<(), Stop> {
+    // An update would otherwise download the whole index each time.
+    let cache = wanted.held.is_none().then(|| private_cache(restic, stored)).transpose()?;
+    with_disks(restic, &[stored], cache.as_ref().map(|it| it.path()), tick, |scope, run, mut disks| {
+        let MountedDisk { directory, names: found, bytes } = disks.remove(0);
+        let rest = Vec::from_iter(wanted.among(names.insert(found)));
+        let readers = Vec::from_iter((0..READERS).map(|reader| {
+            let (sender, segments) = sync_channel(0);
+            let (own, disk) =
+                (Vec::from_iter(rest.iter().skip(reader).step_by(READERS).copied()), directory.clone());
+            scope.spawn(move || {
+                own.iter().all(|(number, digest)| sender.send(fetch(&disk, *number, digest, bytes)).is_ok())
+            });
+            segments
+        }));
+        for ((_, digest), reader) in rest.iter().zip(readers.iter().cycle()) {
+            deliver(&receive(run, reader)?, digest)?;
+        }
+        Ok(())
+    })
 }

@@ -32,7 +32,7 @@ const QUIT_LIMIT: Duration = Duration::from_secs(5);
 const SSH_LOG_BYTES_MAX: u64 = 16 * 1024;
 
 /// A function that is called several times a second, and fails to interrupt restic.
-pub(super) type Tick<'a> = &'a dyn Fn() -> Result<()>;
+pub(in crate::backup) type Tick<'a> = &'a dyn Fn() -> Result<()>;
 
 pub(super) fn pipe() -> io::Result<(File, File)> {
     io::pipe().map(|(reader, writer)| (OwnedFd::from(reader).into(), OwnedFd::from(writer).into()))

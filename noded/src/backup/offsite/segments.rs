@@ -26,14 +26,14 @@ use crate::{
 };
 
 const CHUNKS: u64 = 64;
-pub(super) const SEGMENT: u64 = CHUNKS * CHUNK;
+pub(in crate::backup) const SEGMENT: u64 = CHUNKS * CHUNK;
 /// An entry of the table has a chunk's checksum, its offset and its layer.
 const ENTRY_BYTES: usize = 32 + 8 + size_of::<usize>();
 /// The segments of one GiB share a directory.
 pub(super) const PER_DIRECTORY: u64 = 256;
 
 /// The digests of a disk's segments, by their numbers.
-pub(super) type Names = BTreeMap<u64, Checksum>;
+pub(in crate::backup) type Names = BTreeMap<u64, Checksum>;
 
 pub(super) fn file_name(number: u64, digest: &Checksum) -> String {
     format!("{number:08}-{}", hex_of(digest))
@@ -60,8 +60,31 @@ pub(super) fn directory(owner: Option<Uuid>, index: usize) -> String {
 }
 
 /// Returns the length of a segment: less at the end of the disk, and 0 beyond it.
-pub(super) fn length(number: u64, disk_bytes: u64) -> u64 {
+pub(in crate::backup) fn length(number: u64, disk_bytes: u64) -> u64 {
     disk_bytes.saturating_sub(number.saturating_mul(SEGMENT)).min(SEGMENT)
+}
+
+/// Returns a buffer with the length of a segment.
+pub(in crate::backup) fn zeros(number: u64, disk_bytes: u64) -> Vec<u8> {
+    vec![0; usize::try_from(length(number, disk_bytes)).expect("a segment has 4 MiB")]
+}
+
+/// Stores [`Names`] as the names of the files.
+pub(in crate::backup) mod as_text {
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+    use super::{Names, file_name, parse_name};
+
+    pub(in crate::backup) fn serialize<S: Serializer>(names: &Names, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(names.iter().map(|(number, digest)| file_name(*number, digest)))
+    }
+
+    pub(in crate::backup) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Names, D::Error> {
+        let parse = |name: &String| {
+            parse_name(name).ok_or_else(|| D::Error::custom(format!("{name:?} is no segment")))
+        };
+        Vec::<String>::deserialize(from)?.iter().map(parse).collect()
+    }
 }
 
 fn digest(sums: &[Checksum]) -> Checksum {
@@ -79,7 +102,7 @@ pub(super) fn damaged(why: &str) -> BackupError {
 }
 
 /// Fails unless a disk has exactly the segments of its record.
-pub(super) fn require_all(found: &Names, expected: &Segments) -> Result<()> {
+pub(in crate::backup) fn require_all(found: &Names, expected: &Segments) -> Result<()> {
     match summary(found.iter()) {
         all if all.count == expected.count && all.sha256 == expected.sha256 => Ok(()),
         all if all.count < expected.count => {
@@ -105,22 +128,37 @@ impl Stored {
 }
 
 /// A segment that has been downloaded, with the checksums of its chunks.
-pub(super) struct Segment {
-    number: u64,
-    data: Vec<u8>,
+pub(in crate::backup) struct Segment {
+    pub(super) number: u64,
+    pub(super) data: Vec<u8>,
     sums: Vec<Checksum>,
 }
 
 impl Segment {
-    pub(super) fn new(number: u64, data: Vec<u8>) -> Self {
+    pub(in crate::backup) fn new(number: u64, data: Vec<u8>) -> Self {
         Segment { number, sums: data.chunks(CHUNK_LEN).map(checksum).collect(), data }
+    }
+
+    pub(in crate::backup) fn data(&self) -> &[u8] {
+        &self.data
+    }
+
+    /// Returns the digest for its name. One of only zeros has no file, and none.
+    pub(in crate::backup) fn digest(&self) -> Option<Checksum> {
+        self.sums.iter().any(|sum| *sum != OF_ZEROS).then(|| digest(&self.sums))
+    }
+
+    /// Fails unless it has the digest in its name.
+    pub(super) fn check(&self, named: &Checksum) -> Result<()> {
+        if digest(&self.sums) != *named {
+            return Err(damaged(&format!("segment {} does not match its checksum", self.number)));
+        }
+        Ok(())
     }
 
     /// Passes on its chunks, if it has the digest in its name.
     pub(super) fn pass_on(&self, named: &Checksum, sink: CountingSink<'_>) -> Result<()> {
-        if digest(&self.sums) != *named {
-            return Err(damaged(&format!("segment {} does not match its checksum", self.number)));
-        }
+        self.check(named)?;
         let offsets = (self.number * SEGMENT..).step_by(CHUNK_LEN);
         for ((chunk, sum), offset) in self.data.chunks(CHUNK_LEN).zip(&self.sums).zip(offsets) {
             sink(offset, if *sum == OF_ZEROS { &[] } else { chunk }, chunk.len())?;
@@ -130,17 +168,22 @@ impl Segment {
 }
 
 /// One disk of a generation.
-pub(super) struct Disk {
-    pub(super) bytes: u64,
+pub(in crate::backup) struct Disk {
+    pub(in crate::backup) bytes: u64,
     /// The digest of each segment that is not all zeros, and its position in the table.
-    pub(super) segments: BTreeMap<u64, (Checksum, u64)>,
+    pub(in crate::backup) segments: BTreeMap<u64, (Checksum, u64)>,
     /// Its files, and the table with the places of its chunks. In memory, that would take 768 MiB for each TiB.
     source: Option<(Chain, File)>,
 }
 
 impl Disk {
     /// Reads a chain's metadata, and keeps the table in a nameless file in `directory`.
-    pub(super) fn new(mut chain: Chain, bytes: u64, directory: &Path, cancel: &Cancel) -> Result<Self> {
+    pub(in crate::backup) fn new(
+        mut chain: Chain,
+        bytes: u64,
+        directory: &Path,
+        cancel: &Cancel,
+    ) -> Result<Self> {
         let mut table = tempfile::tempfile_in(directory).map_err(failed("write to", directory))?;
         let mut segments = BTreeMap::new();
         for window in 0..windows(bytes) {
@@ -179,7 +222,7 @@ impl Disk {
     }
 
     /// Reads one of its segments, and checks every chunk.
-    pub(super) fn read(&self, number: u64) -> Result<Vec<u8>> {
+    pub(in crate::backup) fn read(&self, number: u64) -> Result<Vec<u8>> {
         let Some((chain, table)) = &self.source else {
             return Err(damaged(&format!("restic lacks the data of segment {number}")));
         };

@@ -31,7 +31,12 @@ mod stats;
 
 pub(super) use self::backend::Qemu;
 pub(crate) use self::{
-    devices::firmware::missing_cas_in, host::host_cpu::watch_host_cpu, mirror::configure_replica_timeout,
+    devices::firmware::missing_cas_in,
+    host::{
+        host_cpu::watch_host_cpu,
+        probe::{accel, kvm_groups},
+    },
+    mirror::configure_replica_timeout,
 };
 pub use self::{
     devices::{

@@ -19,7 +19,7 @@ fn every_operation_survives_the_wire() {
         // Nor is what it reads from Ganeti or the nodes.
         let id = op.row().op_id;
         let op = if id.starts_with("OP_GANETI")
-            || ["OP_CLUSTER_RECONCILE", "OP_BACKUP_RESTORE_SITE"].contains(&id)
+            || ["OP_CLUSTER_RECONCILE", "OP_BACKUP_RESTORE_SITE", "OP_BACKUP_STANDBY_UPDATE"].contains(&id)
         {
             op.redacted()
         } else {

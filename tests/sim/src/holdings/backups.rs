@@ -64,6 +64,11 @@ impl Holdings {
                     return Err("the guest agent does not answer".to_owned());
                 }
             }
+            BackupCall::StageUpdate { .. }
+            | BackupCall::SettleStandby { .. }
+            | BackupCall::ForgetStandby { .. } => {
+                return Err("standby instances are not simulated".to_owned());
+            }
             // The simulated guests have no logs.
             BackupCall::DropLogs { .. } => {}
             BackupCall::Verify { names, .. } => {

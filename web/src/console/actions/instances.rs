@@ -62,6 +62,9 @@ pub(crate) fn offered(instance: &v1::InstanceInfo) -> Vec<&'static Action> {
     }
     actions.extend([&ADD_TAGS, &EDIT_NOTES]);
     actions.retain(|action| action.name != REMOVE.name || !is_protected(instance));
+    if instance.standby.is_some() {
+        actions.retain(|action| ![START.name, MODIFY.name, ADD_TAGS.name].contains(&action.name));
+    }
     actions.sort_by_key(|action| action.is_harsh);
     actions
 }

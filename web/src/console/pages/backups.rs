@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use muster_client::{backups, fields::byte_count, words::text::counted};
 use muster_proto::v1::{ExportInfo, InstanceInfo, ScheduleInfo, ScheduledBackup, TextList};
 
-use super::remotes;
+use super::{backup_files, remotes};
 use crate::{
     answer::Refusal,
     console::{
@@ -93,7 +93,8 @@ fn states<'a>(
         }
     }
     let protected = HashSet::<_>::from_iter(exports.iter().filter_map(protects));
-    for instance in instances.iter().filter(|it| !it.disks.is_empty() && !protected.contains(&it.name)) {
+    let needs_backup = |it: &&InstanceInfo| !it.disks.is_empty() && it.standby.is_none();
+    for instance in instances.iter().filter(needs_backup).filter(|it| !protected.contains(&it.name)) {
         states.entry(&instance.name).or_default().is_unprotected = true;
     }
     for instance in instances {
@@ -292,6 +293,7 @@ pub(super) fn rows<'a>(
         };
         let buttons = html! {
             @if let Some(owner) = it.owner.as_ref().filter(|_| it.generation.is_some()) { (RESTORE_IN_PLACE.button_with(visit, owner, RESTORE_IN_PLACE.title, &which)) }
+            @if it.generation.is_some() { (backup_files::button(visit, it.owner.as_ref().unwrap_or(&it.instance), "", &it.uuid)) }
             @for (action, label) in [(RESTORE, RESTORE.title), (VERIFY, "Verify")] { (action.button_with(visit, &it.instance, label, &which)) }
             @if let Some(owner) = it.owner.as_ref().filter(|_| may_drill && it.generation.is_some()) { (DRILL.button_with(visit, owner, "Drill", &which)) }
             (REMOVE.button_with(visit, &it.instance, "Remove", &which))

@@ -125,6 +125,7 @@ fn running_value<'a>(instance: &'a InstanceInfo, parameter: &str) -> Option<&'a 
 fn head(visit: &PageRequest, instance: &InstanceInfo, may_capture: bool) -> Markup {
     let badges = html! {
         (instance_badge(instance))
+        @if let Some(held) = &instance.standby { (badge(Severity::Busy, &format!("standby instance of remote {}", held.remote))) }
         @if is_protected(instance) { (badge(Severity::Busy, "protected")) }
         @if let Some(job) = instance.blocked_by { (badge(Severity::Warning, "locked by a killed job")) (link("jobs", &job.to_string())) }
     };
@@ -135,7 +136,8 @@ fn head(visit: &PageRequest, instance: &InstanceInfo, may_capture: bool) -> Mark
         (&MAKE_IMAGE, has_disks && may_capture),
         (&REINSTALL, has_disks && !is_protected(instance)),
     ];
-    let more = Vec::from_iter(more.into_iter().filter_map(|(action, applies)| applies.then_some(action)));
+    let more = more.into_iter().filter(|(_, applies)| *applies && instance.standby.is_none());
+    let more = Vec::from_iter(more.map(|(action, _)| action));
     html! { (title(&instance.name, badges)) p .actions { (buttons(visit, instance, &more)) } }
 }
 

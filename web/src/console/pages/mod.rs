@@ -3,6 +3,7 @@
 mod access;
 mod attention;
 pub(crate) mod audit;
+pub(crate) mod backup_files;
 mod backups;
 mod balance;
 mod firewall;

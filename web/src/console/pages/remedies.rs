@@ -43,6 +43,7 @@ fn by_code(code: VerifyCode) -> Fix {
         | Code::NodeExport
         | Code::ClusterRemote
         | Code::InstanceDrill
+        | Code::InstanceStandby
         | Code::InstanceUpload
         | Code::InstanceVerify => Fix::Open(Tab::BACKUPS),
         Code::InstanceFirewall => Fix::Open(Tab::FIREWALL),

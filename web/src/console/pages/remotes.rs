@@ -1,9 +1,11 @@
-//! The off-site parts of the backup pages: the remotes, and an instance's backups on one.
+//! The off-site parts of the backup pages: the remotes, the standby instances, and an instance's backups on one.
 
 use maud::{Markup, html};
 use muster_client::words::text::{counted, size};
-use muster_proto::v1::OffsiteStatus;
+use muster_core::text::duration;
+use muster_proto::v1::{OffsiteStatus, StandbyInfo};
 
+use super::backup_files;
 use crate::{
     answer::Refusal,
     console::{
@@ -18,6 +20,7 @@ use crate::{
 
 /// The outage of a remote fails the uploads of all instances.
 const FAILED_ROWS_MAX: usize = 20;
+const STANDBY_ROWS_MAX: usize = 100;
 
 /// Shows the remotes, and the uploads and drills that need attention.
 pub(super) fn render(visit: &PageRequest, offsite: &OffsiteStatus) -> Markup {
@@ -53,10 +56,35 @@ pub(super) fn render(visit: &PageRequest, offsite: &OffsiteStatus) -> Markup {
         @if !offsite.remotes.is_empty() || ADD.is_permitted(visit) {
             (section("Remotes", ADD.button(visit, ""), table(["Remote", "Location", "Node", "Keeps", ""], remotes)))
         }
+        @if !offsite.standbys.is_empty() { (standbys(&offsite.standbys)) }
         @if !failed.is_empty() {
             (section("Failed or overdue", name(counted(failed.len(), "task")), table(["Task", "Instance", "Remote", "Status", "Details"], rows)))
         }
     }
+}
+
+/// Shows the standby instances with the oldest data.
+fn standbys(all: &[StandbyInfo]) -> Markup {
+    let mut oldest = Vec::from_iter(all);
+    oldest.sort_by_key(|it| (it.status == "skipped", it.state.as_ref().map(|held| held.data_ms)));
+    let rows = oldest.into_iter().take(STANDBY_ROWS_MAX).map(|it| {
+        let severity = match it.status.as_str() {
+            "ok" => Severity::Good,
+            "failed" | "missed" => Severity::Bad,
+            "running" | "waiting" => Severity::Busy,
+            _ => Severity::Off,
+        };
+        [
+            if it.state.is_some() { link("instances", &it.instance) } else { name(&it.instance) },
+            name(&it.remote),
+            html! { @if let Some(held) = &it.state { (moment(held.data_ms)) } },
+            name(it.age_ms.map(|ms| duration(ms / 60_000 * 60_000)).unwrap_or_default()),
+            badge(severity, &it.status),
+            message(&it.detail),
+        ]
+    });
+    let rows = table(["Instance", "Remote", "Data from (UTC)", "Age", "Status", "Details"], rows);
+    section("Standby instances", name(counted(all.len(), "instance")), rows)
 }
 
 /// Renders the backups of an instance on the remote that the URL names, and links to the other remotes.
@@ -81,6 +109,7 @@ let label = backup.label.as_ref()?;
         let buttons = html! {
             @if !backup.is_removed { (RESTORE_IN_PLACE.button_with(visit, instance, RESTORE_IN_PLACE.title, &which)) }
             (RESTORE.button_with(visit, instance, RESTORE.title, &which))
+            (backup_files::button(visit, instance, &remote.name, &label.id))
         };
         let taken = html! {
             (moment(label.created_ms))

@@ -8,8 +8,8 @@ use muster_client::Master;
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{
-    access, audit, backups, balance, firewall, help, hooks, images, instance, instances, job, jobs,
-    maintenance, networks, nodes, notifications, overview, pools, problems, projects, search, silences,
+    access, audit, backup_files, backups, balance, firewall, help, hooks, images, instance, instances, job,
+    jobs, maintenance, networks, nodes, notifications, overview, pools, problems, projects, search, silences,
 };
 use crate::{
     answer::Refusal,
@@ -99,6 +99,7 @@ fn route<'a>(visit: &'a PageRequest, path: &'a [&'a str]) -> BoxFuture<'a, Resul
         ["help", ..] => async { help::page(&path[1..]) }.boxed(),
         ["backups"] => backups::list(visit).boxed(),
         ["backups", instance] => backups::page(visit, instance).boxed(),
+        ["backups", instance, "files"] => backup_files::page(visit, instance).boxed(),
         ["balance"] => async { balance::page(&visit.on_cluster()).await }.boxed(),
         ["maintenance"] => maintenance::page(visit).boxed(),
         ["jobs"] => jobs::list(visit).boxed(),

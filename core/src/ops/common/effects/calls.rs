@@ -180,7 +180,9 @@ fn of_volume<'a>(call: &'a Call, node: &'a NodeName, inner: &'a VolumeCall) -> V
 
 fn of_backup<'a>(call: &'a Call, inner: &'a BackupCall) -> Vec<Action<'a>> {
     match inner {
-        BackupCall::Verify { .. } | BackupCall::AwaitAgent { .. } => Vec::new(),
+        BackupCall::Verify { .. } | BackupCall::AwaitAgent { .. } | BackupCall::SettleStandby { .. } => {
+            Vec::new()
+        }
         BackupCall::Snapshot { copies, .. } | BackupCall::Restore { copies, .. } => {
             copies.iter().map(|copy| volume_copy(copy.from.name, copy.to.name)).collect()
         }
@@ -191,10 +193,15 @@ fn of_backup<'a>(call: &'a Call, inner: &'a BackupCall) -> Vec<Action<'a>> {
             names.iter().map(|name| Action::DeleteBackup(End::Generation(*directory, name))).collect()
         }
         BackupCall::Remote { remote, task } => vec![Action::Remote(remote, task)],
+        // The later call that applies it names only the result.
+        BackupCall::StageUpdate { updates, .. } => {
+            updates.iter().map(|it| Action::Copy(End::Outside, End::Volume(it.volume))).collect()
+        }
         BackupCall::Capture { .. }
         | BackupCall::Release { .. }
         | BackupCall::Stage { .. }
         | BackupCall::Publish { .. }
+        | BackupCall::ForgetStandby { .. }
         | BackupCall::DropLogs { .. } => vec![Action::Support(call)],
     }
 }

@@ -119,7 +119,10 @@ fn offsite(change: &OffsiteChange) -> Option<String> {
         OffsiteChange::RemotePut(remote) => Some(format!("add or change remote {}", remote.name)),
         OffsiteChange::RemoteRemove(name) => Some(format!("remove remote {name}")),
         OffsiteChange::TakenOver { remote, .. } => Some(format!("take remote {remote} over")),
-        OffsiteChange::Saved(..)
+        OffsiteChange::Follow(remote, Some(_)) => Some(format!("follow remote {remote}")),
+        OffsiteChange::Follow(remote, None) => Some(format!("stop following remote {remote}")),
+        OffsiteChange::SourceEnded(..)
+        | OffsiteChange::Saved(..)
         | OffsiteChange::Pruned(..)
         | OffsiteChange::Checked { .. }
         | OffsiteChange::Damaged(..)

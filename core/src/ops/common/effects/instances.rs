@@ -217,6 +217,7 @@ pub(super) fn differences(
         disks_active,
         project,
         notes,
+        standby,
     } = after;
     let (was, is) = (&old.defaults, &new.defaults);
     let mut found = Vec::new();
@@ -241,6 +242,7 @@ pub(super) fn differences(
         (*disks_active != before.disks_active, "active disks"),
         (*project != before.project, "project"),
         (*notes != before.notes, "notes"),
+        (standby.is_some() != before.standby.is_some(), "promotion"),
         (disks.iter().map(Device::id).ne(before.disks.iter().map(Device::id)), "disks"),
         (nics.iter().map(Device::id).ne(before.nics.iter().map(Device::id)), "NICs"),
     ];

@@ -36,6 +36,8 @@ pub enum DataKind {
     Remote,
     /// A notification target.
     Notification,
+    /// The client that reads files from a backup.
+    Client,
 }
 
 /// A place that holds data. Fields that do not apply, or are not known, are empty.
@@ -135,6 +137,7 @@ impl DataLocation {
             (DataKind::Upload, _) => "an uploaded file".to_owned(),
             (DataKind::Image, _) => format!("image {name}"),
             (DataKind::Volume, _) => format!("volume {name}"),
+            (DataKind::Client, _) => "the caller".to_owned(),
             (DataKind::Drill, _) => "a temporary guest".to_owned(),
             (DataKind::Configuration, _) => "the configuration".to_owned(),
             (DataKind::Remote, _) => return format!("remote {}", self.remote.as_deref().unwrap_or_default()),

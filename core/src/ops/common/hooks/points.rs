@@ -216,7 +216,13 @@ pub(crate) fn operation_env(row: &Row, target: String, cluster: Option<&Cluster>
 }
 
 /// Builds the environment of the guards of a change that is no job, without its effects.
-pub fn direct_env(cluster: &Cluster, op_id: &str, target: &str, caller: &Caller, reason: &str) -> Env {
+pub fn direct_env(
+    cluster: &Cluster,
+    op_id: &str,
+    target: &str,
+    (caller, project): (&Caller, Option<&str>),
+    reason: &str,
+) -> Env {
     cluster_env(Some(cluster), ObjectKind::Cluster, GLOBAL_PREFIX)
         .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Pre))
         .set("OP_ID", op_id)
@@ -226,7 +232,7 @@ pub fn direct_env(cluster: &Cluster, op_id: &str, target: &str, caller: &Caller,
         .set("JOB_USER", caller.job_user())
         .set("JOB_REASON", reason)
         .boolean("REPAIR", false)
-        .with(caller::env(Some(caller), None))
+        .with(caller::env(Some(caller), project))
 }
 
 /// What scripts see of a job that was not prepared: it was refused, or was over before it began.

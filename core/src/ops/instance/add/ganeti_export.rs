@@ -329,6 +329,7 @@ fn disk(instance: &Section, index: u8, slot: Slot) -> Result<(ExportedDisk, Dump
     let disk = ExportedDisk {
         id: None,
         is_blank: false,
+        pool: None,
         name: instance.optional(&key("name"), "a device name", DeviceName::parse)?,
         slot,
         size_mib: instance.required(&key("size"), &format!("1 to {DISK_MIB_MAX} MiB"), size)?,

@@ -171,17 +171,23 @@ impl ImportSource {
     }
 
     /// Makes a plan say which backup it reads, and what that passes over.
-    fn explain(&self, plan: &mut Plan, cluster: &Cluster, export: &Export) {
+    pub(in crate::ops) fn announce(&self, plan: &mut Plan, cluster: &Cluster, export: &Export) {
+        let (chosen, warnings) = self.explain(cluster, export);
+        plan.notes.insert(0, format!("the backup is {chosen}"));
+        plan.warnings.extend(warnings);
+        plan.origin = Some(Box::new(self.location(cluster, export)));
+    }
+
+    /// Returns the description of its backup, and the warnings about that choice.
+    pub(in crate::ops) fn explain(&self, cluster: &Cluster, export: &Export) -> (String, Vec<String>) {
         let catalogue = Catalogue::of(cluster, export.instance.as_str());
-        let (chosen, warnings) = match (&self.listed, catalogue.local(export.uuid)) {
+        match (&self.listed, catalogue.local(export.uuid)) {
             (Some(listed), _) => (listed.chosen.clone(), listed.warnings.clone()),
             (None, Some(entry)) if self.remote.is_none() && self.path().is_none() => {
                 (entry.describe(), catalogue.warnings(entry))
             }
             (None, _) => (format!("{} in {}", export.describe(), export.path), Vec::new()),
-        };
-        plan.notes.insert(0, format!("the backup is {chosen}"));
-        plan.warnings.extend(warnings);
+        }
     }
 
     /// Whether the `import` script of the OS definition fills the disks.
@@ -241,7 +247,7 @@ impl ImportSource {
     }
 
     /// Describes the export for the job's effects.
-    fn location(&self, cluster: &Cluster, export: &Export) -> DataLocation {
+    pub(in crate::ops) fn location(&self, cluster: &Cluster, export: &Export) -> DataLocation {
         let backup = DataLocation::of_backup(cluster, export);
         if let Some(name) = &self.remote {
             return backup.on_remote(&cluster.offsite.remotes[name].access());
@@ -255,7 +261,7 @@ impl ImportSource {
     }
 
     /// Returns the image of a disk of one of Muster's own exports.
-    fn image(&self, cluster: &Cluster, export: &Export, index: usize) -> CopyEndpoint {
+    pub(in crate::ops) fn image(&self, cluster: &Cluster, export: &Export, index: usize) -> CopyEndpoint {
         let size_mib = export.disks[index].size_mib;
         if let Some((name, (snapshot, segments))) = self.remote.as_ref().zip(self.stored.clone()) {
             let (remote, segments) = (cluster.offsite.remotes[name].access(), segments[index].clone());
@@ -288,8 +294,7 @@ impl ImportSource {
         export: &Export,
         instance: &Instance,
     ) -> Plan {
-        self.explain(&mut plan, cluster, export);
-        plan.origin = Some(Box::new(self.location(cluster, export)));
+        self.announce(&mut plan, cluster, export);
         match (self.path(), &export.generation) {
             // All others are checked while they are read.
             (None, None) => {

@@ -50,6 +50,13 @@ impl Target {
             ("name".to_owned(), name.to_owned()),
             ("kind".to_owned(), self.kind.as_str().to_owned()),
         ]);
-        DirectChange { op_id, target: name.to_owned(), request, reason: String::new(), effects }
+        DirectChange {
+            op_id,
+            target: name.to_owned(),
+            request,
+            reason: String::new(),
+            project: None,
+            effects,
+        }
     }
 }

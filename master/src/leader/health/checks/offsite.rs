@@ -1,4 +1,4 @@
-//! Reports uploads, drills and upkeep of remotes that have failed or are overdue.
+//! Reports uploads, drills, updates of standby instances and upkeep of remotes that have failed or are overdue.
 
 use std::collections::BTreeSet;
 
@@ -36,6 +36,12 @@ pub(super) fn offsite_findings(term: &LeaderState, cluster: &Cluster, findings: 
                 (VerifyCode::ClusterRemote, format!("the upload of the configuration to remote {remote}"))
             }
             (TaskKind::Backup, _) => continue,
+            (TaskKind::Follow, _) => (VerifyCode::ClusterRemote, format!("the listing of remote {remote}")),
+            (TaskKind::Standby, Some(name)) if instance.is_none() => (
+                VerifyCode::ClusterRemote,
+                format!("the creation of standby instance {name} from remote {remote}"),
+            ),
+            (TaskKind::Standby, _) => (VerifyCode::InstanceStandby, format!("following remote {remote}")),
             (TaskKind::Check, _) => (VerifyCode::ClusterRemote, format!("the check of remote {remote}")),
             (TaskKind::Prune, _) => (VerifyCode::ClusterRemote, format!("the pruning of remote {remote}")),
         };

@@ -44,6 +44,8 @@ pub(super) async fn complete(term: &LeaderState, cluster: &Cluster, op: &mut Op)
         }
         Some(Inquiry::GanetiMaster(found)) => *found = Some(ganeti.master(None).await.map_err(refuse)?),
         Some(Inquiry::Site(restore)) => site::survey(term, restore).await.map_err(refuse)?,
+        Some(Inquiry::Offer(update)) => offsite::read_offer(term, cluster, update).await.map_err(refuse)?,
+        Some(Inquiry::Promotion(op)) => offsite::read_news(term, cluster, op).await.map_err(refuse)?,
         Some(Inquiry::Comparison(request)) => {
             let survey = Survey::take(handle, Scope::Named(&request.instances)).await?;
             request.found = Some(Box::new(survey.reconciliation(request)?));
