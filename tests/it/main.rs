@@ -54,8 +54,10 @@ mod safe_copies;
 #[path = "../seeds.rs"]
 mod seeds;
 mod simulation;
+mod single_files;
 mod soak;
 mod sparse_disks;
+mod standby;
 #[path = "../storage/lab.rs"]
 mod storage_lab;
 mod teams;

@@ -15,6 +15,8 @@ use uuid::Uuid;
 type Content = u8;
 /// The position of a cluster among those that were restored from one another.
 type SiteId = usize;
+/// The cluster that has the standby instances.
+const FOLLOWER: SiteId = 1;
 
 /// A user's command.
 #[derive(Debug, Clone)]
@@ -52,8 +54,21 @@ struct Status {
     is_superseded: bool,
 }
 
+/// The standby instances of [`FOLLOWER`], each named by the UUID of its source.
+trait Follower {
+    fn uuid(&mut self, site: SiteId, name: &str) -> Uuid;
+    /// Submits an update or a creation, which chooses its backup now and waits.
+    fn begin_update(&mut self, source: Uuid, name: &str);
+    /// Lets that run, perhaps on a node that dies meanwhile. Returns whether it has succeeded.
+    fn end_update(&mut self, kills_node: bool) -> bool;
+    /// Returns the recorded backup, and the content that a copy of the disk gets.
+    fn held(&mut self, source: Uuid) -> Option<(Uuid, Content)>;
+    /// Promotes one without an update, removes it, and returns its content.
+    fn promote(&mut self, source: Uuid) -> Content;
+}
+
 /// Clusters of one node that share a remote, which keeps one backup of each instance.
-trait Lab {
+trait Lab: Follower {
     /// Returns what the command has said, or its error.
     fn run(&mut self, site: SiteId, command: &Command) -> Result<String, String>;
     fn write(&mut self, site: SiteId, name: &str, content: Content);

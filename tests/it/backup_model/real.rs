@@ -4,9 +4,9 @@ use std::{collections::BTreeSet, fs, os::unix::fs::FileExt, path::PathBuf};
 
 use uuid::Uuid;
 
-use super::{Command, Content, Lab, SiteId, Status};
+use super::{Command, Content, FOLLOWER, Follower, Lab, SiteId, Status};
 use crate::{
-    backups::{disk_files, disks, list},
+    backups::{disk_files, disks, list, settle},
     harness::cluster::Cluster,
     offsite::vault::{KEEP_ONE, Vault, restart_master},
 };
@@ -18,6 +18,8 @@ pub(super) struct Real {
     vault: Vault,
     /// The files of the records that are hidden, with their content.
     hidden: Vec<(PathBuf, Vec<u8>)>,
+    /// The job of the update that waits.
+    update: Option<u64>,
 }
 
 impl Real {
@@ -25,7 +27,19 @@ impl Real {
         let cluster = Cluster::up(1);
         let vault = Vault::new().add(&cluster, KEEP_ONE);
         cluster.ok("cluster watcher pause 1d");
-        Real { sites: vec![cluster], vault, hidden: Vec::new() }
+        let follower = Cluster::up(1);
+        crate::standby::add_remote(&vault, &follower);
+        follower.ok("cluster watcher pause 1d");
+        follower.ok("backup standby follow vault");
+        Real { sites: vec![cluster, follower], vault, hidden: Vec::new(), update: None }
+    }
+
+    /// Returns the name and the backup of a source's standby instance.
+    fn standby(&self, source: Uuid) -> Option<(String, Uuid)> {
+        let rows = list(&self.sites[FOLLOWER], "backup standby list", "source_uuid,name,id");
+        let (name, id) =
+            rows.split(' ').find_map(|row| row.strip_prefix(&format!("{source}:")))?.split_once(':')?;
+        Some((name.to_owned(), id.parse().unwrap()))
     }
 
     /// Lists the IDs or the files of the records that have these tags too.
@@ -170,5 +184,44 @@ impl Lab for Real {
         self.sites[site].ok(&format!("backup upload --remote vault {name}"));
         claims.iter().map(paths).for_each(|(inside, outside)| fs::rename(outside, inside).unwrap());
         true
+    }
+}
+
+impl Follower for Real {
+    fn uuid(&mut self, site: SiteId, name: &str) -> Uuid {
+        self.sites[site].instance(name).uuid.parse().unwrap()
+    }
+
+    fn begin_update(&mut self, source: Uuid, name: &str) {
+        let (cluster, name) =
+            (&self.sites[FOLLOWER], self.standby(source).map_or(name.to_owned(), |it| it.0));
+        cluster.ok("cluster queue pause");
+        let submitted = cluster.gnt(&format!("backup standby update --submit --source {source} {name}"));
+        self.update = submitted.status.success().then(|| submitted.job());
+    }
+
+    fn end_update(&mut self, kills_node: bool) -> bool {
+        let cluster = &self.sites[FOLLOWER];
+        cluster.ok("cluster queue resume");
+        for verb in ["kill", "start"].into_iter().filter(|_| kills_node) {
+            cluster.devcluster(&[verb, "node1"]).exits(0);
+        }
+        self.update.take().is_some_and(|job| settle(cluster, job))
+    }
+
+    fn held(&mut self, source: Uuid) -> Option<(Uuid, Content)> {
+        let (name, id) = self.standby(source)?;
+        self.sites[FOLLOWER].ok(&format!("instance clone --no-start {name} copy"));
+        let content = self.read(FOLLOWER, "copy");
+        self.sites[FOLLOWER].ok("instance remove -f copy");
+        Some((id, content))
+    }
+
+    fn promote(&mut self, source: Uuid) -> Content {
+        let (name, _) = self.standby(source).unwrap();
+        self.sites[FOLLOWER].ok(&format!("backup promote --source-is-stopped --no-update {name}"));
+        let content = self.read(FOLLOWER, &name);
+        self.run(FOLLOWER, &Command::Remove(name)).unwrap();
+        content
     }
 }

@@ -24,7 +24,7 @@ fn restart(cluster: &Cluster, daemons: &[&str]) {
 
 /// Runs a command once for each of its steps and cleanups, at which the master dies, and `nodes` with it. `around` gets a
 /// function that does so and returns whether the job has succeeded. Returns the number of deaths.
-fn at_each_step(
+pub(crate) fn at_each_step(
     cluster: &Cluster,
     command: &str,
     nodes: &[&str],

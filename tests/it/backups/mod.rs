@@ -4,7 +4,7 @@ mod freezing;
 mod ganeti;
 mod generations;
 mod inventory;
-mod kills;
+pub(crate) mod kills;
 mod owners;
 mod paths;
 mod running;

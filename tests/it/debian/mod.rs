@@ -9,5 +9,6 @@ mod iso;
 mod lab;
 mod ova;
 mod resizing;
+mod standby;
 mod trusted_boot;
 mod vendor_forms;

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Operations of both versions, each on what the ones before have left.
-const BOTH: [&str; 22] = [
+const BOTH: [&str; 24] = [
     "instance add -t mirror -n node1:node2 -s 2M --swap-size 1M -m 64M -i 10.1.2.3 -o none web1",
     "instance add -t diskless -n node2 -m 64M -o none --no-start null1",
     "refused: instance start web9",
@@ -43,6 +43,8 @@ const BOTH: [&str; 22] = [
     "instance snapshot remove web2",
     "backup export -n node1 --incremental web2",
     "backup restore -f web2",
+    "promoted: erp",
+    "instance remove -f erp",
     "instance remove -f web1",
     "instance remove -f null1",
     "node remove node3",
@@ -97,6 +99,8 @@ const REFUSED: &str = "refused: ";
 const CANCELED: &str = "canceled: ";
 /// Before the name of an instance whose disk files are taken away.
 const LOST: &str = "lost: ";
+/// Before the name of another cluster's instance, which gets a standby instance that is then promoted.
+const PROMOTED: &str = "promoted: ";
 
 /// Phases of operations that these lines do not reach, and where they are shown: a change of masters is two daemons' business
 /// (`hooks_insight`), and guests move and are installed where they are real (`qemu`, `oses`, `corpus`, `moving_in`). Nodes
@@ -174,6 +178,16 @@ fn run(cluster: &Cluster, line: &str, all: &mut Dumps) {
         let (_, file) = files[0].rsplit_once('/').unwrap();
         cluster.ok(&format!("hooks explain instance start {name}")).says(&["GANETI_INSTANCE_DISK0_ID", file]);
         fs::remove_file(cluster.dir().join(&files[0])).unwrap();
+    } else if let Some(name) = line.strip_prefix(PROMOTED) {
+        let other = Cluster::up(1);
+        let vault = crate::offsite::vault::Vault::new().add(&other, "");
+        other.ok(&format!("instance add -t file -n node1 -s 1M -o none --no-start {name}"));
+        other.ok(&format!("backup export -n node1 --remote vault {name}"));
+        crate::standby::add_remote(&vault, cluster);
+        cluster.ok("backup standby follow --instances other vault");
+        cluster.ok(&format!("backup standby update -n node1 {name}"));
+        cluster.ok(&format!("backup promote --source-is-stopped {name}"));
+        cluster.ok("backup remote remove -f vault");
     } else {
         cluster.ok(line);
     }

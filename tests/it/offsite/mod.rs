@@ -10,7 +10,7 @@ mod kills;
 mod pages;
 mod rest;
 mod runbook;
-mod s3;
+pub(crate) mod s3;
 mod secrets;
 mod sftp;
 mod takeovers;

@@ -5,13 +5,13 @@ use std::{fs, process::Command};
 use super::vault::{LIMIT, Vault, script};
 use crate::harness::cluster::{Output, start};
 
-pub(super) const CREDENTIALS: &str = "--credentials-file s3.env";
+pub(crate) const CREDENTIALS: &str = "--credentials-file s3.env";
 
-pub(super) struct Server(tempfile::TempDir);
+pub(crate) struct Server(tempfile::TempDir);
 
 impl Server {
     /// Starts one, and describes a repository in its bucket `backups`.
-    pub(super) fn start() -> (Server, Vault) {
+    pub(crate) fn start() -> (Server, Vault) {
         let (server, vault) = (Server(tempfile::tempdir().unwrap()), Vault::new());
         server.control("start").exits(0);
         fs::copy(server.0.path().join("s3.env"), vault.safe.path().join("s3.env")).unwrap();
@@ -26,7 +26,7 @@ impl Server {
     }
 
     /// Restricts the user to some of `read,write,delete`.
-    pub(super) fn allow(&self, operations: &str) {
+    pub(crate) fn allow(&self, operations: &str) {
         let dir = self.0.path().display();
         crate::storage_lab::sh(&format!(
             "radosgw-admin -c {dir}/ceph.conf user modify --uid lab --op-mask {operations}"

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// restic repeats a failed request for up to a minute, and the master a failed upload after growing pauses.
-pub(super) const LIMIT: Duration = Duration::from_secs(400);
+pub(crate) const LIMIT: Duration = Duration::from_secs(400);
 
 pub(crate) const KEEP_ONE: &str = "--keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0";
 /// Shell functions for the manual's commands on the master: the daemons of a test cluster are no services.
@@ -71,13 +71,15 @@ impl Vault {
 
     /// Returns a block of commands from `site-is-gone.md`, for this repository and a test cluster's name.
     pub(super) fn block(&self, heading: &str, number: usize) -> String {
-        let (_, below) = include_str!("../../../docs/runbooks/site-is-gone.md")
-            .split_once(&format!("# {heading}\n"))
-            .expect(heading);
+        let page = include_str!("../../../docs/runbooks/site-is-gone.md");
+        self.block_of(page, heading, number).replace("fetch-config prod", "fetch-config dev")
+    }
+
+    /// Returns a block of commands from a page of the manual, for this repository.
+    pub(crate) fn block_of(&self, page: &str, heading: &str, number: usize) -> String {
+        let (_, below) = page.split_once(&format!("# {heading}\n")).expect(heading);
         let block = below.split("```\n").skip(1).step_by(2).nth(number).unwrap();
-        block
-            .replace("s3:https://s3.example.org/backups", &self.location)
-            .replace("fetch-config prod", "fetch-config dev")
+        block.replace("s3:https://s3.example.org/backups", &self.location)
     }
 
     /// Restores the configuration on a new master, as the manual says.
@@ -127,7 +129,7 @@ pub(super) fn restored(cluster: &Cluster, generation: usize) -> Vec<Vec<u8>> {
 }
 
 /// Overwrites a part of web1's first disk with data that neither compresses nor repeats.
-pub(super) fn scramble(cluster: &Cluster, from_mib: u64, mib: u64) {
+pub(crate) fn scramble(cluster: &Cluster, from_mib: u64, mib: u64) {
     let file = disk_files(cluster, "web1")[0].display().to_string();
     crate::storage_lab::sh(&format!(
         "dd if=/dev/urandom of={file} bs=1M seek={from_mib} count={mib} conv=notrunc"
@@ -135,13 +137,13 @@ pub(super) fn scramble(cluster: &Cluster, from_mib: u64, mib: u64) {
 }
 
 /// Makes the nodes use restic 0.18 instead of the installed release.
-pub(super) fn use_restic_0_18(cluster: &Cluster) {
+pub(crate) fn use_restic_0_18(cluster: &Cluster) {
     let program = start(Command::new(script("restic.sh")), "").finish_within(LIMIT).exits(0).stdout;
     use_restic(cluster, Path::new(program.trim()));
 }
 
 /// Makes the nodes run these shell lines with restic's arguments, before the restic that they have used so far.
-pub(super) fn wrap_restic(cluster: &Cluster, lines: &str) {
+pub(crate) fn wrap_restic(cluster: &Cluster, lines: &str) {
     let settings = fs::read_to_string(cluster.node_dir(1).join("noded.toml")).unwrap();
     let program =
         settings.lines().find_map(|line| line.strip_prefix("restic_program = ")).unwrap_or("restic");

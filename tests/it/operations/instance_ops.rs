@@ -1,4 +1,4 @@
-//! T6 to T11 and T16 to T18: what is done with an instance that exists.
+//! T6 to T11 and T16 to T20: what is done with an instance that exists.
 
 use super::case::{Case, PREFIXES, Row, own};
 use crate::harness::cluster::Cluster;
@@ -222,6 +222,40 @@ fn t19_op_instance_restore() {
     let case = on_web1(&row, "backup restore -f web1", &[]);
     case.denied_on_each_node(&cluster);
     case.allowed(&cluster);
+}
+
+#[test]
+fn t20_op_instance_promote() {
+    let op_id = "OP_INSTANCE_PROMOTE";
+    let row = Row { op_id, op_code: op_id, prefix: "instance-promote", object: "INSTANCE" };
+    let Some(sites) = crate::standby::Sites::new(2, 1) else { return };
+    let (cluster, command) = (&sites.second, "backup promote --source-is-stopped --no-update web1");
+    cluster.install_dumps(2, &["instance-promote"]);
+    for node in [1, 2] {
+        cluster.script(node, "instance-promote-pre.d", "50-deny", "echo not yet; false");
+        cluster.gnt(command).exits(1).says(&[&format!("node{node}"), "not yet"]);
+        assert!(cluster.instance("web1").standby.is_some());
+        cluster.unscript(node, "instance-promote-pre.d", "50-deny");
+    }
+    cluster.take_dumps();
+    cluster.ok(&format!("{command} --reason ticket-4711"));
+    let mut dumps = cluster.take_dumps();
+    for dump in &mut dumps {
+        let age_s: u64 = dump.env.remove("GANETI_STANDBY_AGE").unwrap().parse().unwrap();
+        assert!(age_s < 600, "{age_s}");
+    }
+    let own = own(&[
+        ("INSTANCE_NAME", "web1"),
+        ("INSTANCE_PRIMARY", "node2"),
+        ("INSTANCE_SECONDARIES", ""),
+        ("INSTANCE_DISK_TYPE", "file"),
+        ("INSTANCE_DISK_SIZE", "1"),
+        ("INSTANCE_OS", "none"),
+        ("STANDBY_REMOTE", "vault"),
+        ("STANDBY_GENERATION", "1"),
+    ]);
+    let case = Case { row: &row, command, target: "web1", pre: &[1, 2], post: &[1, 2], own };
+    case.check_dumps(&dumps, cluster.last_job().id, cluster, "node1", "node1");
 }
 
 #[test]

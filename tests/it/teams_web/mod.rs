@@ -1,6 +1,7 @@
 //! Several teams behind `muster-web`: every route for every kind of user, sessions, and single sign-on.
 
 mod administration;
+mod backup_files;
 mod firewall;
 mod gitea;
 mod http;

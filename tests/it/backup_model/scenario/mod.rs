@@ -1,6 +1,8 @@
 //! The actions of the model, and the promises that it checks.
 
-use std::collections::BTreeSet;
+mod standbys;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_tests::sim::Random;
 use uuid::Uuid;
@@ -43,6 +45,8 @@ struct Scenario<'a> {
     /// The writer of the remote, and the one that it has displaced.
     site: Site,
     old_site: Option<Site>,
+    /// The backup that each standby instance holds, by the UUID of its source.
+    standbys: BTreeMap<Uuid, Backup>,
     /// The machine on which the present action works.
     index: usize,
     /// Numbers contents, backups and names.
@@ -52,7 +56,7 @@ struct Scenario<'a> {
 
 type Action = (&'static str, u64, fn(&mut Scenario<'_>) -> Option<()>);
 
-pub(super) const ACTION_COUNT: usize = 17;
+pub(super) const ACTION_COUNT: usize = 21;
 /// Each with its weight. One returns `None` if it does not apply.
 const ACTIONS: [Action; ACTION_COUNT] = [
     ("back up", 8, |it| it.write_and_back_up(false).map(drop)),
@@ -69,6 +73,10 @@ const ACTIONS: [Action; ACTION_COUNT] = [
     ("fail a read", 2, |it| it.fail_read()),
     ("lose an upload", 1, |it| it.lose_upload()),
     ("shift the clock", 3, |it| it.shift_clock()),
+    ("update the standby instance", 5, |it| it.follow(false)),
+    ("kill its update", 2, |it| it.follow(true)),
+    ("prune during its update", 2, |it| it.prune_during_update()),
+    ("promote it", 1, |it| it.promote()),
     ("lose the site", 1, |it| it.lose_site()),
     ("write from the old site", 3, |it| it.old_site_writes()),
     ("reverse the take-over", 1, |it| it.reverse()),
@@ -81,8 +89,16 @@ fn newest_good<'a>(all: &'a [Backup], existing: &BTreeSet<Uuid>) -> Option<&'a B
 impl<'a> Scenario<'a> {
     fn new(lab: &'a mut dyn Lab, seed: u64) -> Self {
         let (site, trace) = (Site { id: 0, machines: Vec::new() }, vec![format!("seed {seed}")]);
-        let mut scenario =
-            Scenario { lab, random: Random::new(seed), site, old_site: None, index: 0, counter: 0, trace };
+        let mut scenario = Scenario {
+            lab,
+            random: Random::new(seed),
+            site,
+            old_site: None,
+            standbys: BTreeMap::new(),
+            index: 0,
+            counter: 0,
+            trace,
+        };
         for (index, name) in ["web", "db"].into_iter().enumerate() {
             scenario.must(Command::Add(name.to_owned()));
             scenario.site.machines.push(Machine { name: name.to_owned(), ..Machine::default() });
@@ -469,5 +485,6 @@ pub(super) fn run_each_once(lab: &mut dyn Lab, seed: u64) {
     }
     for action in of_two_sites {
         assert!(scenario.act(*action).is_some(), "{}", scenario.trace.join("\n"));
+        scenario.follow(false);
     }
 }

@@ -1,5 +1,7 @@
 //! The real engine, operations and catalogue, over a model of a node's volumes and backups and of a repository.
 
+mod standbys;
+
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
@@ -70,7 +72,7 @@ impl Repository {
         let data = self.add(label.tags(&Kind::Data), generation.content, String::new());
         let record = Record::write(
             &generation.manifest,
-            vec![Segments { count: 0, sha256: String::new(), owner: None }],
+            vec![Segments { count: 0, sha256: standbys::digest(generation.content), owner: None }],
         )
         .unwrap();
         self.add(label.tags(&Kind::Record(data)), 0, record);
@@ -93,6 +95,7 @@ pub(super) struct Simulated {
     saved: Option<Cluster>,
     jobs: u64,
     fails_drill: bool,
+    follower: standbys::Node,
 }
 
 fn instance_name(name: &str) -> InstanceName {
@@ -131,8 +134,8 @@ impl Site {
 impl Simulated {
     pub(super) fn new() -> Self {
         let sites = vec![Site::new(examples::new_cluster(), examples::context().now_ms)];
-        let mut lab =
-            Simulated { sites, repository: Repository::default(), saved: None, jobs: 0, fails_drill: false };
+        let (repository, follower) = Default::default();
+        let mut lab = Simulated { sites, repository, saved: None, jobs: 0, fails_drill: false, follower };
         let mut add = examples::remote_add();
         let [keep_daily, keep_weekly, keep_monthly] = [Some(0); 3];
         add.settings = RemoteSettings {
@@ -144,6 +147,7 @@ impl Simulated {
             ..add.settings
         };
         lab.submit(0, add.into()).unwrap();
+        lab.add_follower();
         lab
     }
 
@@ -171,6 +175,10 @@ impl Simulated {
 
     fn submit(&mut self, site: SiteId, mut op: Op) -> Result<String, String> {
         self.admit(site, &mut op)?;
+        self.run_admitted(site, op)
+    }
+
+    fn run_admitted(&mut self, site: SiteId, op: Op) -> Result<String, String> {
         self.jobs += 1;
         self.sites[site].now_ms += 60_000;
         let (id, now_ms) = (self.jobs, self.sites[site].now_ms);
@@ -217,7 +225,7 @@ impl Simulated {
         } else if let CopyEndpoint::Backup(BackupImage::Layer { directory, name, .. }) = from {
             site.read_generation(*directory, name)?.content
         } else if let CopyEndpoint::Backup(BackupImage::Remote { snapshot, .. }) = from {
-            self.repository.snapshots[snapshot].content
+            self.repository.snapshots.get(snapshot).ok_or("it is pruned")?.content
         } else {
             return Ok(());
         };
@@ -251,6 +259,10 @@ impl Simulated {
             return Err("no tables".to_owned());
         } else if let Call::Node(_, NodeCall::Backup(BackupCall::Remote { task, .. })) = call {
             return self.remote_task(site, task);
+        } else if let Call::Node(_, NodeCall::Backup(call)) = call
+            && site == super::FOLLOWER
+        {
+            self.standby_call(call)?;
         }
         let (Call::Node(_, call), site) = (call, &mut self.sites[site]) else { return Ok(Output::default()) };
         if let NodeCall::DiskCreate { disk, .. } = call {
