@@ -16,6 +16,7 @@ mod ganeti;
 mod ganeti_exports;
 mod group;
 mod guest_input;
+mod guest_paths;
 mod guest_stores;
 mod hosts;
 mod image_archives;
@@ -66,7 +67,7 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 36] = [
+pub const TARGETS: [Target; 37] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "claims", read: claims::read, seeds: claims::seeds },
@@ -78,6 +79,7 @@ pub const TARGETS: [Target; 36] = [
     Target { name: "ganeti-exports", read: ganeti_exports::read, seeds: ganeti_exports::seeds },
     Target { name: "group", read: group::read, seeds: group::seeds },
     Target { name: "guest-input", read: guest_input::read, seeds: guest_input::seeds },
+    Target { name: "guest-paths", read: guest_paths::read, seeds: guest_paths::seeds },
     Target { name: "firewall", read: firewall::read, seeds: firewall::seeds },
     Target { name: "guest-stores", read: guest_stores::read, seeds: guest_stores::seeds },
     Target { name: "hosts", read: hosts::read, seeds: hosts::seeds },
