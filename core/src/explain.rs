@@ -153,7 +153,8 @@ mod tests {
             is_confined: false,
             reason: "because",
             dry_run: false,
-            now_ms: 5,
+            // The second drawing is a millisecond later.
+            now_ms: context.now_ms.saturating_sub(1),
             hosts: Default::default(),
         }
     }

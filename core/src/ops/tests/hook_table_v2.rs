@@ -469,7 +469,7 @@ fn rows_of_snapshots() -> Vec<Row> {
             target: "erp1",
             pre: "node1 node2",
             post: "node1 node2",
-            variables: "STANDBY_AGE=3599 STANDBY_GENERATION=1 STANDBY_REMOTE=vault",
+            variables: "STANDBY_AGE=3599;STANDBY_GENERATION=1;STANDBY_REMOTE=vault",
             ..of("OP_INSTANCE_PROMOTE", "instance-promote")
         },
     ]
