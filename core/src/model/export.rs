@@ -91,6 +91,9 @@ pub struct ExportedDisk {
     /// The disk's [`identity`](super::Disk::identity); `None` if the backup is from before 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<Uuid>,
+    /// The UUID from which its serial number follows, if an import has given it another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serial: Option<Uuid>,
     pub name: Option<DeviceName>,
     pub slot: Slot,
     pub size_mib: u64,

@@ -267,6 +267,7 @@ pub fn lost(name: &str) -> Cluster {
 /// An export with a disk of 128 MiB and one of 64 MiB.
 pub(crate) fn export(instance: &str, node: &str) -> Export {
     let disk = |(index, size_mib): (usize, u64)| ExportedDisk {
+        serial: None,
         id: None,
         is_blank: false,
         pool: None,

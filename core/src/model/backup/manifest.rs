@@ -69,6 +69,8 @@ struct Manifest {
 struct DiskEntry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     uuid: Option<Uuid>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    serial: Option<Uuid>,
     /// The disk's name, or its index.
     name: String,
     image: String,
@@ -105,6 +107,7 @@ fn version_of(sequence: Option<u64>, generation: Option<u32>) -> u32 {
 pub fn write(export: &Export, instance: &Instance) -> String {
     let disks = export.disks.iter().enumerate().map(|(index, disk)| DiskEntry {
         uuid: disk.id,
+        serial: disk.serial,
         name: disk.name.as_ref().map_or_else(|| index.to_string(), ToString::to_string),
         image: export.image_file(index),
         size_mib: disk.size_mib,
@@ -199,6 +202,7 @@ impl Manifest {
                 slot(&entry.slot.unwrap_or_else(|| format!("bus:{}", usize::from(BUS_SLOT_FIRST) + index)))?;
             Ok(ExportedDisk {
                 id: entry.uuid,
+                serial: entry.serial,
                 name,
                 slot,
                 size_mib: entry.size_mib,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    calls::{BackupCall, Call, MasterCall, OffsiteCall},
+    calls::{BackupCall, Call, MasterCall, NodeCall, OffsiteCall},
     catalogue::Purpose,
     disk_template::DiskTemplate,
     edit::Edit,
@@ -183,6 +183,18 @@ impl BackupDrill {
     }
 }
 
+/// Shows the guest the serial numbers of the original's disks, by which it may mount them.
+fn keep_serials(plan: &mut Plan, original: &Instance) {
+    for step in &mut plan.steps {
+        let Call::Node(_, NodeCall::GuestStart { guest, .. }) = &mut step.call else { continue };
+        for disk in &mut guest.disks {
+            if let Some(own) = original.disks.iter().find(|it| Some(it.slot) == disk.slot) {
+                disk.serial = own.serial();
+            }
+        }
+    }
+}
+
 impl Operation for BackupDrill {
     const ROW: Row = Row {
         op_id: "OP_BACKUP_DRILL",
@@ -283,6 +295,7 @@ impl Operation for BackupDrill {
         .edit(Edit::InstancePut { instance: Box::new(mirroring::started(cluster, None, guest)) })
         .edit(Edit::InstanceRemove { instance: guest.name.clone() })
         .edit(Edit::Offsite { change: OffsiteChange::Proven(original.uuid, proof.clone()) });
+        keep_serials(&mut plan, original);
         guest
             .volumes()
             .map(|(node, volume)| volumes::remove(node, volume))

@@ -162,6 +162,7 @@ pub(crate) fn exported_nics(cluster: &Cluster, instance: &Instance) -> Vec<Expor
 pub(crate) fn exported_disks(instance: &Instance) -> Vec<ExportedDisk> {
     let disks = instance.disks.iter().map(|disk| ExportedDisk {
         id: Some(disk.identity()),
+        serial: Some(disk.id).filter(|id| *id != disk.identity()),
         is_blank: disk.was_recreated,
         name: disk.name.clone(),
         slot: disk.slot,

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 use crate::{
     access::DEFAULT_PROJECT,
     devices::{DiskSettings, NicSettings},
@@ -141,7 +143,8 @@ impl Mapping<'_> {
         let imported = import.check(CheckInput { cluster: &others, ..given })?;
         let mut after = imported.instance;
         for disk in &mut after.disks {
-            keep_serial(disk, &others);
+            let saved = export.disks.iter().find(|saved| saved.slot == disk.slot);
+            keep_serial(disk, saved.and_then(|it| it.serial), &others);
         }
         if let Some(before) = before {
             after = continuing(before, after);
@@ -151,8 +154,8 @@ impl Mapping<'_> {
 }
 
 /// Gives a disk the UUID of its source, from which the serial number follows. A guest may mount its disks by that.
-fn keep_serial(disk: &mut Disk, others: &Cluster) {
-    let id = disk.identity();
+fn keep_serial(disk: &mut Disk, serial: Option<Uuid>, others: &Cluster) {
+    let id = serial.unwrap_or(disk.identity());
     if others.instances.values().flat_map(|it| &it.disks).any(|other| other.id == id) {
         return;
     }

@@ -258,4 +258,17 @@ fn a_drill_boots_a_clone_of_the_settled_disks() {
     assert!(
         guest.standby.is_none() && guest.nics.is_empty() && guest.uuid != cluster.instances[&name()].uuid
     );
+    let serial = cluster.instances[&name()].disks[0].serial();
+    let shows_serial = |call: &Call| matches!(call, Call::Node(_, NodeCall::GuestStart { guest, .. }) if guest.disks[0].serial == serial);
+    assert!(plan.steps.iter().any(|step| shows_serial(&step.call)));
+}
+
+#[test]
+fn a_disk_has_the_serial_number_of_its_source_even_if_that_was_imported() {
+    for origin in [None, Some(uuid::Uuid::max())] {
+        let update = crate::ops::examples::standby_update(1, |source| source.disks[0].origin = origin);
+        let update = StandbyUpdate { node: Some(crate::ops::examples::node_name("node2")), ..update };
+        let plan = plan(&crate::ops::examples::following(), update).unwrap();
+        assert_eq!(plan.claim().unwrap().disks[0].id.as_u128(), 0x57b0);
+    }
 }

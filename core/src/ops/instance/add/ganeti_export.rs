@@ -327,6 +327,7 @@ fn disk(instance: &Section, index: u8, slot: Slot) -> Result<(ExportedDisk, Dump
     let key = |name: &str| format!("disk{index}_{name}");
     let size = |text: &str| parsed(text).filter(|mib| (1..=DISK_MIB_MAX).contains(mib));
     let disk = ExportedDisk {
+        serial: None,
         id: None,
         is_blank: false,
         pool: None,
