@@ -17,6 +17,7 @@ pub(super) fn down(layout: &Layout) -> Result<(), DevclusterError> {
     let record = layout.record()?;
     let holder = holder::running(layout);
     end_all(layout, &record, holder)?;
+    detach_backups(layout);
     if let Some(pid) = holder {
         // The holder goes last: until here the addresses were ours.
         let _ = kill_process(pid, Signal::KILL);
@@ -26,6 +27,15 @@ pub(super) fn down(layout: &Layout) -> Result<(), DevclusterError> {
         }
     }
     Ok(())
+}
+
+/// Removes the mounts of backups that were being read. Only a node's next daemon would do that.
+fn detach_backups(layout: &Layout) {
+    let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+    let paths = mounts.lines().filter_map(|line| line.split(' ').nth(1)).map(std::path::Path::new);
+    for path in paths.filter(|it| it.starts_with(layout.dir()) && it.ends_with("disks")) {
+        let _a_removal_reports_it = std::process::Command::new("fusermount3").arg("-uz").arg(path).status();
+    }
 }
 
 /// Ends all of the cluster's processes but the caller and `spare`.
