@@ -28,7 +28,7 @@ modules=$(find "$tests/.cache/kernel" -path '*/lib/modules/*' -prune)
 version=${modules##*/}
 cp -Rl "$modules" lib/modules/
 depmod -b "$cache" "$version"
-cat >env <<END
+cat >./env <<END
 SUPERMIN_KERNEL=$tests/.cache/kernel/boot/vmlinuz-$version
 SUPERMIN_KERNEL_VERSION=$version
 SUPERMIN_MODULES=$cache/lib/modules/$version
@@ -55,7 +55,7 @@ truncate -s 320M tmp/xfs.raw
 mkfs.xfs -q tmp/xfs.raw
 truncate -s 32M windows.raw luks.raw
 echo passphrase | cryptsetup luksFormat --batch-mode --pbkdf pbkdf2 --pbkdf-force-iterations 1000 luks.raw -
-while read -r setting; do export "${setting?}"; done <env
+while read -r setting; do export "${setting?}"; done <./env
 TMPDIR=$cache/tmp LIBGUESTFS_CACHEDIR=$cache/tmp LIBGUESTFS_BACKEND=direct LIBGUESTFS_BACKEND_SETTINGS=force_tcg \
     timeout 600 guestfish --format=raw -a linux.raw -a windows.raw -a tmp/xfs.raw <<END
 run

@@ -370,7 +370,10 @@ mod labs {
         // The simulator submits no trim and no burn-in. The laws of `core` and the soak test interrupt those.
         let not_simulated =
             ["trim", "write_pattern", "verify_pattern"].map(|call| format!("call volume {call}"));
-        wanted.retain(|name| !not_simulated.contains(name));
+        // It has no second cluster either. `backup_model` has one, with standby instances.
+        let of_standbys =
+            ["stage_update", "settle_standby", "forget_standby"].map(|call| format!("call backup {call}"));
+        wanted.retain(|name| !not_simulated.contains(name) && !of_standbys.contains(name));
         assert!(wanted.len() >= 26, "{wanted:?}");
         wanted.extend(["mirror start", "host run_scripts", "hand_over"].map(|call| format!("call {call}")));
         let operations = "INSTANCE_SNAPSHOT INSTANCE_ROLLBACK INSTANCE_SNAPSHOT_REMOVE INSTANCE_MIGRATE BACKUP_EXPORT \

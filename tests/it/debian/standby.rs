@@ -59,7 +59,7 @@ mod long {
     #[test]
     fn a_guest_is_followed_through_changes_trim_growth_and_a_new_disk_and_boots_at_the_second_site() {
         let Some(files) = lab::guest_files().filter(|_| has_guestfs()) else { return };
-        let (first, second, (_server, vault)) = (cluster(), cluster(), Server::start());
+        let (first, second, (server, vault)) = (cluster(), cluster(), Server::start());
         let vault = vault.add(&first, CREDENTIALS);
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let guest = Guest { keys: vault.safe.path(), port };
@@ -88,23 +88,28 @@ mod long {
         first.ok("instance modify --disk add:size=64M web1");
         guest.run(
             "root=$(findmnt -no SOURCE /); growpart /dev/vda ${root#/dev/vda}; resize2fs $root
-             until [ -b /dev/vdb ]; do sleep 1; done; udevadm settle; mkfs.ext4 -q /dev/vdb
-             echo $(ls /dev/disk/by-id/virtio-* | while read it; do [ $(realpath $it) != /dev/vdb ] || echo $it; done) \
-               /mnt ext4 defaults 0 0 >>/etc/fstab
+             until serial=$(lsblk -dno SIZE,SERIAL | sed -n 's/^ *64M *//p' | grep .); do sleep 1; done
+             udevadm settle; disk=/dev/disk/by-id/virtio-$serial
+             mkfs.ext4 -q $disk; echo $disk /mnt ext4 defaults 0 0 >>/etc/fstab
              mount /mnt; head -c 20M /dev/urandom >/mnt/data; echo 3 >/srv/state",
         );
         let state = "cat /srv/state /etc/machine-id; sha256sum /mnt/data; df --output=size /; ls /srv";
-        let uploaded = guest.run(state);
         upload(3);
+        // The promotion must fetch this one itself.
+        second.ok("cluster watcher pause 1d");
+        guest.run("echo 4 >/srv/state");
+        let uploaded = guest.run(state);
+        slowly(&first, "backup export -n node1 --remote vault web1");
         guest.run("echo lost >/srv/state; sync");
 
         rustix::process::kill_process(guests::pid(&first, 1, "web1"), rustix::process::Signal::KILL).unwrap();
         drop(first);
+        server.allow("read");
         slowly(&second, "backup drill web1");
         vault
             .sh(&second, &vault.block_of(PAGE, "After the loss of a site", 0))
             .exits(0)
-            .says(&["generation 3"]);
+            .says(&["generation 4"]);
         guest.wait_for_boot(&second);
         assert_eq!(guest.run(state), uploaded);
 
@@ -114,7 +119,7 @@ mod long {
         restart_reader(&second, 1, "", None);
         assert_eq!(
             slowly(&second, &format!("backup get-file --remote vault web1 {root}/srv/state")).stdout,
-            "3\n"
+            "4\n"
         );
         assert_eq!(list(&second, "backup standby list", "name"), "");
     }

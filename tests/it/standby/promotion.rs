@@ -112,6 +112,20 @@ mod long {
         second.ok("backup standby unfollow vault");
         second.ok(promote);
         second.gnt(promote).exits(1).says(&["there is no standby instance"]);
+        second.ok("instance modify -t mirror -n node1 web1");
         second.ok("cluster verify");
+    }
+
+    #[test]
+    fn one_whose_node_is_lost_is_created_again() {
+        let Some(sites) = Sites::new(2, 2) else { return };
+        let second = &sites.second;
+        second.devcluster(&["kill", "node2"]).exits(0);
+        second.ok("node modify -f --offline yes node2");
+        second.gnt("backup promote --source-is-stopped web1").exits(1).says(&["node2"]);
+        second.ok("instance remove -f web1");
+        second.ok("backup standby update web1");
+        second.ok("backup promote --source-is-stopped web1");
+        assert!(disks(second, "web1") == disks(&sites.first, "web1"));
     }
 }
