@@ -5,6 +5,8 @@ sparse        the small one on a disk of 2 TiB
 offsite       uploads of the large one, beside plain restic
 uploads       a night of 100 small changes to a remote with 500,000 blobs, beside one run of plain restic
 restores      a restore at 50 ms of latency, beside `restic restore`
+standby         an update of a standby instance after a change of 1 %, beside a full restore; and its promotion
+one-file        one small file from a remote with 10 GiB of data; needs root, guestfish and 40 GiB
 guest-io      a Linux guest's reads and writes, beside the same block graph in bare QEMU
 firewall      packets between two of 200 filtered NICs, beside the same node without a ruleset; needs root and nft
 
@@ -26,6 +28,7 @@ import guest_io
 import offsite
 import processes
 import remote_scale
+import second_site
 from bench import HEADER, Bench
 
 CASES = ["small", "sparse", "large"]
@@ -33,6 +36,8 @@ OTHER_CASES = {
     "offsite": offsite.measure,
     "uploads": remote_scale.uploads,
     "restores": remote_scale.restores,
+    "standby": second_site.standby,
+    "one-file": second_site.one_file,
     "guest-io": guest_io.measure,
     "firewall": firewall.measure,
 }

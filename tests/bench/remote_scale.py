@@ -87,7 +87,8 @@ def peak_mib(bench: Bench, line: str) -> int:
 def restores(bench: Bench) -> None:
     print(bench.run("restic version"))
     bench.run("rm -rf vault vault.key cache plain")
-    with bench.cluster(), slow_s3.serve(bench.work / "vault", LATENCY_S) as location:
+    with bench.cluster(), slow_s3.serve(bench.work / "vault", LATENCY_S) as server:
+        location = server.location
         bench.run(f"gnt backup remote add --new-key vault.key near {bench.work}/vault")
         bench.run(f"gnt instance add -t file -n node2 -s {RESTORED_MIB}M -m 64 --no-nics -o none --no-start a")
         scramble(bench, "a", 0, RESTORED_MIB)

@@ -15,6 +15,13 @@ class Server(ThreadingHTTPServer):
     request_queue_size = 64
     root: Path
     latency_s: float
+    sent_bytes = 0
+    counting = threading.Lock()
+
+    @property
+    def location(self) -> str:
+        """The bucket as restic names it."""
+        return f"s3:http://127.0.0.1:{self.server_port}/{BUCKET}"
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -52,7 +59,9 @@ class Handler(BaseHTTPRequestHandler):
         self.start(206 if wanted else 200, length)
         if self.command == "GET":
             with path.open("rb") as file:
-                self.connection.sendfile(file, int(first), length)
+                sent = self.connection.sendfile(file, int(first), length)
+            with self.server.counting:
+                self.server.sent_bytes += sent
 
     def do_GET(self) -> None:
         time.sleep(self.server.latency_s)
@@ -74,12 +83,11 @@ class Handler(BaseHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def serve(root: Path, latency_s: float) -> Iterator[str]:
-    """Yields restic's location of the bucket."""
+def serve(root: Path, latency_s: float) -> Iterator[Server]:
     with Server(("127.0.0.1", 0), Handler) as server:
         server.root, server.latency_s = root, latency_s
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
-            yield f"s3:http://127.0.0.1:{server.server_port}/{BUCKET}"
+            yield server
         finally:
             server.shutdown()
