@@ -117,9 +117,12 @@ mod long {
         let root = guest.run("findmnt -no SOURCE /").trim().replace("/dev/vda", "/sda");
         second.ok("instance shutdown --timeout 0 web1");
         restart_reader(&second, 1, "", None);
+        let ids = list(&second, "backup remote backups vault --instance web1", "id");
+        let get = format!("backup get-file --remote vault --id {} web1", ids.rsplit(' ').next().unwrap());
         assert_eq!(
-            slowly(&second, &format!("backup get-file --remote vault web1 {root}/srv/state")).stdout,
-            "4\n"
+            slowly(&second, &format!("{get} {root}/srv/state")).stdout,
+            "4
+"
         );
         assert_eq!(list(&second, "backup standby list", "name"), "");
     }

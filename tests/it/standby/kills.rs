@@ -123,6 +123,8 @@ mod long {
         let newest = sites.upload();
         sites.first.ok("backup remote prune vault");
         signal("CONT");
+        // restic repeats each failed read for up to a minute.
+        sites.vault.sh(second, &format!("gnt-job wait {job}"));
         assert!(!settle(second, job), "the prune has deleted data that was not read yet");
 
         second.ok("cluster modify --copy-bandwidth none");
@@ -131,7 +133,7 @@ mod long {
         let pack = "pack=$(ls -S repo/data/*/* | sed -n 1p)";
         let damage = "cp $pack good; dd if=/dev/zero of=$pack bs=1M seek=5 count=1 conv=notrunc";
         sites.vault.sh(second, &format!("{pack}; chmod u+w $pack; {damage}")).exits(0);
-        second.gnt(UPDATE).exits(1);
+        sites.vault.sh(second, &format!("gnt {UPDATE}")).exits(1);
         assert!(sites.held() == old);
         sites.vault.sh(second, &format!("{pack}; cp good $pack")).exits(0);
         second.ok(UPDATE);
