@@ -79,12 +79,14 @@ async def run_seed(seed, programs, deadline, report):
     cluster, finding = Cluster(programs, 1 if seed % 2 else 3, report), None
     print(f"seed {seed}: running in {cluster.dir}", flush=True)
     report.events.clear()
+    soak = Soak(cluster, seed, report)
     try:
-        await play(Soak(cluster, seed, report), deadline)
+        await play(soak, deadline)
     except (Finding, ExceptionGroup) as error:
         finding = describe(error)
         report.log(f"finding: {finding}")
     finally:
+        await soak.second_site.down()
         await cluster.down()
     report.count("seeds", "failed" if finding else "passed")
     if not finding:

@@ -228,14 +228,36 @@ async def reimport(soak, instance, _info):
             await register(soak, instance.name, soak.model.backups[uuid].content)
 
 
-@ACTIONS.entry(1)
-async def restore_from_remote(soak, instance, _info):
-    """Uploads a backup, and restores it in place. A restored configuration may lack the remote, or only read it."""
+async def open_vault(soak):
+    """Returns the directory of the remote. A restored configuration may lack the remote, or only read it."""
     vault, modes = soak.cluster.dir / "vault", await soak.cluster.query("backup remote list -o mode")
     if not modes:
         await soak.jobs.run(f"backup remote add -n node1 --new-key {vault}.key vault {vault}")
     elif modes[0]["mode"] == "read-only":
         await soak.jobs.run("backup remote take-over -f vault")
+    return vault
+
+
+@ACTIONS.entry(1)
+async def promote_standby(soak, instance, _info):
+    """Has a second site follow two uploads and promote the result. Its node daemon dies during the second update."""
+    vault, second = await open_vault(soak), soak.second_site
+
+    async def upload():
+        uuid = await back_up(soak, instance, instance.random.choice(BACKUP_NODES), "--incremental", keep=3)
+        return uuid and await soak.jobs.run(f"backup upload --remote vault --id {uuid} {instance.name}")
+
+    async with second.lock:
+        if await upload() and await second.follow(vault) and await second.update(instance.name, instance.uuid):
+            await upload()
+            await second.update(instance.name, instance.uuid, kill_after_s=instance.random.uniform(0, 3))
+            await second.promote(instance.name, {uuid: it.content for uuid, it in soak.model.backups.items()})
+
+
+@ACTIONS.entry(1)
+async def restore_from_remote(soak, instance, _info):
+    """Uploads a backup, and restores it in place."""
+    await open_vault(soak)
     uuid = await back_up(soak, instance, instance.random.choice(BACKUP_NODES), "--incremental", keep=3)
     which = f"--remote vault --id {uuid} {instance.name}"
     is_ready = uuid and await soak.jobs.run(f"backup upload {which}") and await stop(soak, instance)

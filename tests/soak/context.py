@@ -10,6 +10,7 @@ from deck import Decks
 from jobs import Jobs
 from model import Model
 from processes import Processes
+from second_site import SecondSite
 
 
 class Soak:
@@ -17,6 +18,7 @@ class Soak:
         self.cluster, self.seed, self.report = cluster, seed, report
         self.model = Model()
         self.jobs = Jobs(cluster, report)
+        self.second_site = SecondSite(cluster)
         self.processes = Processes(cluster, self.model, report)
         self.random = self.stream("faults")
         self.decks = Decks(self.stream("decks"), report)
