@@ -109,7 +109,7 @@ fn e4_scripts_get_what_was_explained_for_every_operation_on_instances() {
     let prefixes: Vec<String> = used_directories(HooksVersion::V1)
         .filter_map(|name| name.strip_suffix("-pre.d").map(str::to_owned))
         .collect();
-    assert_eq!(prefixes.len(), 19);
+    assert_eq!(prefixes.len(), 20);
     cluster.install_dumps(3, &prefixes.iter().map(String::as_str).collect::<Vec<_>>());
     let add = "instance add -t mirror -n node2:node3 -s 64M -m 64M -p 1 -i 192.0.2.7 -o none web1";
     let explained = check(&cluster, add, 6);
@@ -401,18 +401,18 @@ fn what_init_makes_is_clean_also_when_its_examples_are_put_to_use() {
     hooks(&["lint", "--config", config]).exits(2).says(&["gnt-hooks init"]);
     hooks(&["init", "--config", config])
         .exits(0)
-        .says(&["instance-add-pre.d/README.md", "283 items created"]);
-    hooks(&["lint", "--config", config]).exits(0).says(&["nothing found in 94 directories"]);
+        .says(&["instance-add-pre.d/README.md", "298 items created"]);
+    hooks(&["lint", "--config", config]).exits(0).says(&["nothing found in 99 directories"]);
     for name in hook_directories(HooksVersion::V1) {
         let example = dir.join(&name).join("10-example.disabled");
         fs::rename(&example, dir.join(&name).join("10-example")).unwrap();
         assert!(dir.join(&name).join("README.md").exists());
     }
-    lint(&dir).exits(0).says(&["nothing found in 94 directories with 188 entries"]);
+    lint(&dir).exits(0).says(&["nothing found in 99 directories with 198 entries"]);
     let again = hooks(&["init", "--dir", dir.to_str().unwrap(), "--json"]).exits(0);
     let made: Value = serde_json::from_str(&again.stdout).unwrap();
-    assert_eq!(made["made"].as_array().unwrap().len(), 94, "only the examples were gone");
-    assert_eq!(made["kept"].as_array().unwrap().len(), 188);
+    assert_eq!(made["made"].as_array().unwrap().len(), 99, "only the examples were gone");
+    assert_eq!(made["kept"].as_array().unwrap().len(), 198);
 }
 
 #[test]
