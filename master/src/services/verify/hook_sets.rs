@@ -4,8 +4,8 @@ use muster_core::{model::Cluster, verify::VerifyCode};
 
 use crate::leader::{health::checks::Findings, hosts::hookset};
 
-/// Nodes that do not use the set that they should; one that is not reached is a finding already, and of one that was being
-/// brought a set nothing can be said.
+/// Reports the nodes that do not use the set that they should, or did not say which they use. A node that was receiving a set
+/// is not judged.
 pub(super) fn hook_set_findings(cluster: &Cluster, sets: &hookset::SetComparison, findings: &mut Findings) {
     let hookset::SetComparison { answer: sets, unsettled } = sets;
     if let Some(problem) = &sets.problem {
@@ -13,7 +13,12 @@ pub(super) fn hook_set_findings(cluster: &Cluster, sets: &hookset::SetComparison
             format!("the master cannot distribute the cluster's hook set: {problem}; run gnt-hooks sync");
         findings.error("cluster", &cluster.name, VerifyCode::HookSet, text);
     }
-    for set in sets.nodes.iter().filter(|set| set.not_reached.is_none()) {
+    for set in &sets.nodes {
+        if let Some(why) = &set.not_reached {
+            let text = format!("its hook set was not checked: {why}");
+            findings.warning("node", &set.node, VerifyCode::NodeHookSet, text);
+            continue;
+        }
         let settled = !unsettled.contains(&set.node);
         let refused = set.refused.as_ref().map(|why| format!(" (rejected: {why})")).unwrap_or_default();
         let text = match (&set.wanted, &set.used) {
@@ -65,6 +70,18 @@ mod tests {
         let compared = hookset::SetComparison { answer, unsettled: BTreeSet::new() };
         hook_set_findings(&cluster, &compared, &mut findings);
         let text = "node2 ENODEHOOKSET: uses the hook set 010101010101, but should use 020202020202";
+        assert_eq!(findings.lines(), [text]);
+    }
+
+    #[test]
+    fn a_node_that_does_not_name_its_set_is_reported() {
+        let not_reached = Some("no answer within 15 s".to_owned());
+        let set = v1::NodeHookSet { node: "node2".to_owned(), not_reached, ..v1::NodeHookSet::default() };
+        let answer = v1::DiffHookSetsResponse { nodes: vec![set], ..v1::DiffHookSetsResponse::default() };
+        let mut findings = Findings::default();
+        let compared = hookset::SetComparison { answer, unsettled: BTreeSet::new() };
+        hook_set_findings(&examples::cluster(), &compared, &mut findings);
+        let text = "node2 ENODEHOOKSET: its hook set was not checked: no answer within 15 s";
         assert_eq!(findings.lines(), [text]);
     }
 }

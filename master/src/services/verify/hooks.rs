@@ -31,6 +31,10 @@ fn is_meant_as_script(name: &str) -> bool {
 
 pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
     let node = &hooks.node;
+    if let Some(why) = &hooks.not_reached {
+        let text = format!("its hook scripts were not checked: {why}");
+        findings.warning("node", node, VerifyCode::NodeHooks, text);
+    }
     let Some(list) = &hooks.hooks else { return };
     if let Some(failure) = &list.failure {
         findings.error("node", node, VerifyCode::NodeHooks, format!("{}: {failure}", list.hooks_dir));
@@ -117,5 +121,20 @@ fn carriage_return_findings(hooks: &v1::NodeHooks, list: &v1::ListHooksResponse,
         } else {
             findings.warning("node", &hooks.node, VerifyCode::NodeHooks, text);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_does_not_list_its_scripts_is_reported() {
+        let not_reached = Some("no answer within 15 s".to_owned());
+        let hooks = v1::NodeHooks { node: "node2".to_owned(), not_reached, ..v1::NodeHooks::default() };
+        let mut findings = Findings::default();
+        hooks_findings(&hooks, &mut findings);
+        let text = "node2 ENODEHOOKS: its hook scripts were not checked: no answer within 15 s";
+        assert_eq!(findings.lines(), [text]);
     }
 }
