@@ -55,8 +55,10 @@ impl Real {
     }
 
     fn clear_caches(&self) {
-        for cluster in &self.sites {
-            fs::remove_dir_all(cluster.node_dir(1).join("state/restic/cache")).unwrap();
+        // A site that has not used the remote yet has no cache.
+        let caches = self.sites.iter().map(|cluster| cluster.node_dir(1).join("state/restic/cache"));
+        for cache in caches.filter(|it| it.exists()) {
+            fs::remove_dir_all(cache).unwrap();
         }
     }
 }
