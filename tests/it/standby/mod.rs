@@ -1,6 +1,7 @@
 //! Standby instances, with two clusters and the real restic. `debian::standby` follows a full guest through S3.
 
 mod kills;
+mod pools;
 mod promotion;
 mod updates;
 
