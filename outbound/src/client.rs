@@ -16,7 +16,7 @@ use ureq::{
 
 use crate::{
     proxy::{self, ProxyRules},
-    transport::{AbsoluteForm, FirstToAnswer, Tls},
+    transport::{FirstToAnswer, Tls},
     trust::{Trust, explain_tls},
 };
 
@@ -71,11 +71,6 @@ pub fn basic_authorization(credentials: &[u8]) -> HeaderValue {
     value
 }
 
-fn with_origin(uri: &Uri, scheme: &str, authority: &str) -> Result<Uri, http::Error> {
-    let path = uri.path_and_query().map_or("/", |it| it.as_str());
-    Uri::builder().scheme(scheme).authority(authority).path_and_query(path).build()
-}
-
 /// Moves the URL's credentials into a header, unless the request has one. ureq would send them without decoding.
 fn take_credentials(head: &mut Parts) -> Result<(), http::Error> {
     let uri = head.uri.clone();
@@ -85,21 +80,10 @@ fn take_credentials(head: &mut Parts) -> Result<(), http::Error> {
     let mut decoded = Vec::from_iter(percent_decode_str(credentials));
     decoded.extend((!credentials.contains(':')).then_some(b':'));
     head.headers.entry(header::AUTHORIZATION).or_insert(basic_authorization(&decoded));
-    head.uri = with_origin(&uri, uri.scheme_str().unwrap_or_default(), host)?;
+    let (scheme, path) =
+        (uri.scheme_str().unwrap_or_default(), uri.path_and_query().map_or("/", |it| it.as_str()));
+    head.uri = Uri::builder().scheme(scheme).authority(host).path_and_query(path).build()?;
     Ok(())
-}
-
-/// Addresses a plain HTTP request to a proxy, and returns the origin that its request line needs.
-fn forward(head: &mut Parts, proxy: &Proxy) -> Result<String, http::Error> {
-    let host = head.uri.authority().map(ToString::to_string).unwrap_or_default();
-    head.headers.insert(header::HOST, HeaderValue::try_from(&host)?);
-    if let Some(user) = proxy.username() {
-        let credentials = format!("{user}:{}", proxy.password().unwrap_or_default());
-        head.headers.insert(header::PROXY_AUTHORIZATION, basic_authorization(credentials.as_bytes()));
-    }
-    let scheme = proxy.uri().scheme_str().unwrap_or("http");
-    head.uri = with_origin(&head.uri, scheme, &format!("{}:{}", proxy.host(), proxy.port()))?;
-    Ok(format!("http://{host}"))
 }
 
 impl HttpClient {
@@ -129,14 +113,12 @@ impl HttpClient {
 
     fn send_through(
         &self,
-        mut proxy: Option<Proxy>,
+        proxy: Option<Proxy>,
         request: Request<impl AsSendBody>,
         timeout: Timeout,
     ) -> Result<Response<Body>, HttpError> {
         let (mut head, body) = request.into_parts();
         take_credentials(&mut head).map_err(|_| HttpError::Url)?;
-        let forwarder = proxy.take_if(|_| head.uri.scheme_str() == Some("http"));
-        let origin = forwarder.map(|it| forward(&mut head, &it)).transpose().map_err(|_| HttpError::Url)?;
         let config = Agent::config_builder()
             .max_redirects(0)
             .http_status_as_error(false)
@@ -154,8 +136,7 @@ impl HttpClient {
             ().chain(ConnectProxyConnector::default())
                 .chain(FirstToAnswer)
                 .chain(TcpConnector::default())
-                .chain(Tls(self.tls.clone()))
-                .chain(AbsoluteForm(origin));
+                .chain(Tls(self.tls.clone()));
         let agent = Agent::with_parts(config.build(), connector, DefaultResolver::default());
         Ok(agent.run(Request::from_parts(head, body))?)
     }

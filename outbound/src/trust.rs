@@ -11,11 +11,16 @@ use rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_cert_signed_by_trust_anchor, verify_server_name,
     },
-    crypto::{self, WebPkiSupportedAlgorithms},
+    crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms},
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
     server::ParsedCertificate,
 };
 use x509_parser::prelude::{FromDer, X509Certificate};
+
+#[expect(deprecated, reason = "ring has no post-quantum key exchange; Cargo.toml says why it is used")]
+fn provider() -> CryptoProvider {
+    crypto::ring::default_provider()
+}
 
 /// The certificates that vouch for a server.
 #[derive(Debug)]
@@ -29,11 +34,7 @@ impl Trust {
     fn new(listed: Vec<CertificateDer<'static>>) -> Self {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(listed.iter().cloned());
-        Trust {
-            listed,
-            roots,
-            algorithms: crypto::ring::default_provider().signature_verification_algorithms,
-        }
+        Trust { listed, roots, algorithms: provider().signature_verification_algorithms }
     }
 
     /// Trusts no server, for a connection without TLS.
@@ -66,7 +67,7 @@ impl Trust {
     }
 
     pub(crate) fn into_config(self) -> ClientConfig {
-        ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+        ClientConfig::builder_with_provider(Arc::new(provider()))
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")
             .dangerous()

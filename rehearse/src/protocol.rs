@@ -138,7 +138,7 @@ impl From<Box<Report>> for ScriptRun {
 /// # Errors
 /// When it is too long, or nobody is there.
 pub(crate) fn send(mut socket: impl Write, message: &impl Serialize) -> io::Result<()> {
-    let bytes = postcard::to_stdvec(message).map_err(io::Error::other)?;
+    let bytes = postcard::to_vec(message).map_err(io::Error::other)?;
     let length = u32::try_from(bytes.len()).ok().filter(|length| *length <= MESSAGE_BYTES_MAX);
     let length = length.ok_or_else(|| io::Error::other("a rehearsal message is too long"))?;
     socket.write_all(&length.to_le_bytes())?;
@@ -158,5 +158,6 @@ pub(crate) fn receive<T: DeserializeOwned>(mut socket: impl Read) -> io::Result<
     }
     let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
     socket.read_exact(&mut bytes)?;
-    postcard::from_bytes(&bytes).map_err(io::Error::other)
+    postcard::from_bytes(&bytes)
+        .map_err(|error| io::Error::other(format!("a rehearsal message is damaged: {error:?}")))
 }

@@ -141,7 +141,7 @@ fn run_in_copy(rights: Privileges, script: &Script, write_max: Option<u32>) -> R
 fn send_result(script: &Script, write_max: Option<u32>, go: PipeReader, mut tell: PipeWriter) {
     let result = run_init(script, write_max, go);
     // Without an answer the parent says that this process was killed.
-    if let Ok(bytes) = postcard::to_stdvec(&result) {
+    if let Ok(bytes) = postcard::to_vec(&result) {
         let _nobody_listens = tell.write_all(&bytes);
     }
 }

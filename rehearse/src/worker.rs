@@ -242,7 +242,7 @@ fn run_alone<T: serde::Serialize>(
     if getppid() != Some(parent) {
         return Ok(());
     }
-    let result = postcard::to_stdvec(&run()).map_err(io::Error::other)?;
+    let result = postcard::to_vec(&run()).map_err(io::Error::other)?;
     // Whole or not at all.
     let new = Path::new(RESULTS).join(format!("{place}.new"));
     fs::write(&new, result)?;

@@ -46,12 +46,18 @@ fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
 }
 
 pub(crate) fn encode(value: &impl Encoded) -> Vec<u8> {
-    postcard::to_stdvec(&value.to_layout()).expect("layouts are plain data")
+    postcard::to_vec(&value.to_layout()).expect("layouts are plain data")
+}
+
+/// Decodes the layout at the start of `bytes`, and returns the rest with it.
+pub(crate) fn take<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<(T, &[u8])> {
+    postcard::take_from_bytes(bytes)
+        .map_err(|error| invalid(format!("a value is cut off or damaged: {error:?}")))
 }
 
 /// Decodes a value that must fill all of `bytes`.
 pub(crate) fn decode<T: Encoded>(bytes: &[u8]) -> io::Result<T> {
-    match postcard::take_from_bytes(bytes).map_err(invalid)? {
+    match take(bytes)? {
         (layout, []) => T::from_layout(layout),
         (_, rest) => Err(invalid(format!("{} unknown bytes follow the value", rest.len()))),
     }
@@ -59,13 +65,15 @@ pub(crate) fn decode<T: Encoded>(bytes: &[u8]) -> io::Result<T> {
 
 /// Encodes a value behind its version.
 pub(crate) fn encode_versioned(value: &impl Encoded) -> Vec<u8> {
-    postcard::to_extend(&(VERSION, value.to_layout()), MAGIC.to_vec()).expect("layouts are plain data")
+    let mut bytes = MAGIC.to_vec();
+    postcard::to_extend(&(VERSION, value.to_layout()), &mut bytes).expect("layouts are plain data");
+    bytes
 }
 
 /// Checks the version and returns the bytes behind it; `None` for a value of release 8560023, which has none.
 pub(crate) fn after_version<'a>(what: &str, bytes: &'a [u8]) -> io::Result<Option<&'a [u8]>> {
     let Some(bytes) = bytes.strip_prefix(MAGIC) else { return Ok(None) };
-    let (version, rest) = postcard::take_from_bytes(bytes).map_err(invalid)?;
+    let (version, rest) = take(bytes)?;
     NewerFormat::check(what, version, VERSION).map_err(io::Error::other)?;
     Ok(Some(rest))
 }

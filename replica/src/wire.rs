@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::{
-    encoding::{Encoded, Message, after_version, decode, encode, encode_versioned},
+    encoding::{Encoded, Message, after_version, decode, encode, encode_versioned, take},
     snapshot_files::SnapshotFiles,
     state::State,
     store::{Raft, Snapshot, SnapshotSource},
@@ -68,7 +68,7 @@ pub(crate) fn request<T: Encoded>(format: u32, message: T) -> Vec<u8> {
 fn accept<T: Encoded>(format: u32, bytes: &[u8]) -> io::Result<T> {
     let what = "the message of another master candidate";
     let Some(bytes) = after_version(what, bytes)? else { return decode(bytes) };
-    let (theirs, rest) = postcard::take_from_bytes(bytes).map_err(io::Error::other)?;
+    let (theirs, rest) = take(bytes)?;
     NewerFormat::check("the store of the calling master candidate", theirs, format)
         .map_err(io::Error::other)?;
     decode(rest)

@@ -12,7 +12,7 @@ use muster_host::{
 use rcgen::{CertificateParams, KeyPair};
 use rustls::{
     ServerConfig,
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     sign::{CertifiedKey, SingleCertAndKey},
 };
@@ -81,7 +81,7 @@ pub(crate) fn read(directory: &Path) -> Result<Certificate, CertificateError> {
     if chain.is_empty() {
         return Err(missing("a certificate in PEM format"));
     }
-    let provider = Arc::new(ring::default_provider());
+    let provider = muster_proto::transport::crypto_provider();
     let mut certified = Err(missing("an unencrypted private key in PEM format"));
     // A site that replaces the certificate by a combined file leaves the old key beside it.
     for (path, key) in keys {

@@ -23,7 +23,7 @@ pub(super) fn parse(text: &str) -> Result<Document<'_>, OvfError> {
     if prefixes.len() > PREFIXES_MAX || text.split('<').any(is_crowded) {
         return Err(OvfError("the descriptor has too many namespaces or attributes".to_owned()));
     }
-    let options = ParsingOptions { allow_dtd: false, nodes_limit: NODES_MAX, entity_resolver: None };
+    let options = ParsingOptions { allow_dtd: false, nodes_limit: NODES_MAX, ..ParsingOptions::default() };
     Document::parse_with_options(text.trim_start(), options).map_err(|error| {
         OvfError(if matches!(error, Error::DtdDetected) {
             "the descriptor has a DOCTYPE, whose entities could refer to other files: remove it".to_owned()

@@ -61,9 +61,6 @@ impl StoreMachine {
     }
 }
 
-/// No bytes become more than so many times as many.
-const EXPANSION_MAX: usize = 256;
-
 /// Precedes an entry's format. An entry of release 8560023 begins with its size instead, which is never this large.
 const ENTRY_MAGIC: [u8; 4] = [0xff; 4];
 
@@ -71,11 +68,12 @@ const ENTRY_MAGIC: [u8; 4] = [0xff; 4];
 /// others.
 pub fn entry_of(batch: &Batch) -> Vec<u8> {
     let batch = match &batch.purges[..] {
-        [] => postcard::to_stdvec(batch),
-        purges => postcard::to_stdvec(&(batch, purges)),
+        [] => postcard::to_vec(batch),
+        purges => postcard::to_vec(&(batch, purges)),
     };
     let batch = batch.expect("plain data can be encoded");
-    [&ENTRY_MAGIC[..], &FORMAT.version.to_le_bytes(), &lz4_flex::compress_prepend_size(&batch)].concat()
+    [&ENTRY_MAGIC[..], &FORMAT.version.to_le_bytes(), &lz4_flex::block::compress_prepend_size(&batch)]
+        .concat()
 }
 
 /// Decodes an entry, and migrates that of an older leader to `format`.
@@ -85,15 +83,11 @@ fn batch_of(entry: &[u8], format: &Format) -> io::Result<Batch> {
         None => (FORMAT_FIRST_RAFT, entry),
     };
     NewerFormat::check("an entry of the Raft log", found, format.version).map_err(io::Error::other)?;
-    let (size, compressed) = lz4_flex::block::uncompressed_size(entry).map_err(io::Error::other)?;
-    if size / EXPANSION_MAX > compressed.len() {
-        return Err(io::Error::other(format!(
-            "{size} bytes cannot be decompressed from {} bytes",
-            compressed.len()
-        )));
-    }
-    let bytes = lz4_flex::decompress(compressed, size).map_err(io::Error::other)?;
-    let (mut batch, rest): (Batch, _) = postcard::take_from_bytes(&bytes).map_err(io::Error::other)?;
+    let damaged = |error: &dyn std::fmt::Debug| {
+        io::Error::other(format!("an entry of the Raft log is damaged: {error:?}"))
+    };
+    let bytes = lz4_flex::block::decompress_size_prepended(entry).map_err(|error| damaged(&error))?;
+    let (mut batch, rest): (Batch, _) = postcard::take_from_bytes(&bytes).map_err(|error| damaged(&error))?;
     if !rest.is_empty() {
         batch.purges = match postcard::take_from_bytes::<Vec<String>>(rest) {
             Ok((purges, [])) if found >= FORMAT_FIRST_PURGES && !purges.is_empty() => purges,

@@ -244,7 +244,10 @@ fn an_entry_that_claims_to_be_large_takes_no_memory() {
     // The size follows the magic number and the format.
     entry[8..12].copy_from_slice(&u32::MAX.to_le_bytes());
     let error = machine.apply(&[entry], b"at 1").unwrap_err();
-    assert!(error.to_string().starts_with("4294967295 bytes cannot be decompressed from"), "{error}");
+    assert!(
+        error.to_string().starts_with("an entry of the Raft log is damaged: UncompressedSizeTooLarge"),
+        "{error}"
+    );
 }
 
 #[test]

@@ -80,7 +80,7 @@ fn the_snapshot_and_entries_of_an_older_leader_are_migrated() {
     old_store(&received);
     let mut machine = StoreMachine::open_as(&path, NEXT).unwrap();
     Machine::install(&mut machine, &received, b"8").unwrap();
-    let of_8560023 = lz4_flex::compress_prepend_size(&postcard::to_stdvec(&put("b", "older")).unwrap());
+    let of_8560023 = lz4_flex::block::compress_prepend_size(&postcard::to_vec(&put("b", "older")).unwrap());
     machine.apply(&[of_8560023, entry_of(&put("c", "old"))], b"9").unwrap();
     drop(machine);
     let records = SqliteStore::open_as(&path, &NEXT).unwrap().load().unwrap();
@@ -96,7 +96,7 @@ fn an_entry_of_a_newer_format_or_with_more_fields_is_refused() {
     let error = machine.apply(&[newer], b"1").unwrap_err().to_string();
     assert!(error.contains(&format!("has format version {}", NEXT.version)), "{error}");
     assert!(error.contains(&format!("up to {FORMAT_VERSION}")), "{error}");
-    let longer = lz4_flex::compress_prepend_size(&postcard::to_stdvec(&(put("a", "1"), true)).unwrap());
+    let longer = lz4_flex::block::compress_prepend_size(&postcard::to_vec(&(put("a", "1"), true)).unwrap());
     assert!(machine.apply(&[longer], b"1").unwrap_err().to_string().contains("1 unknown bytes"));
 }
 

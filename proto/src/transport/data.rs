@@ -17,7 +17,7 @@ use time::{Duration, OffsetDateTime};
 use super::{
     identity::MASTER_DNS_NAME,
     pki::{Ca, PkiError, PrivateKeyPem, Signed, make},
-    tls::{TlsError, provider},
+    tls::{TlsError, crypto_provider},
 };
 
 impl Ca {
@@ -73,6 +73,6 @@ pub fn check_data_certificate(
         let found = found.unwrap_or_default().to_owned();
         return Err(TlsError::DataName { found, expected: node.clone() });
     }
-    CertifiedKey::from_der(vec![certificate], key, &provider()).map_err(TlsError::Key)?;
+    CertifiedKey::from_der(vec![certificate], key, &crypto_provider()).map_err(TlsError::Key)?;
     Ok(())
 }

@@ -17,7 +17,7 @@ use rustls::{
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-use super::tls::provider;
+use super::tls::crypto_provider;
 
 /// An authenticated connection to another node.
 pub type DataChannel = TlsStream<TcpStream>;
@@ -47,14 +47,14 @@ impl DataPeer {
         let roots = Arc::new(roots);
         let chain = vec![CertificateDer::from_pem_file(directory.join("server-cert.pem"))?];
         let key = PrivateKeyDer::from_pem_file(directory.join("server-key.pem"))?;
-        let client = ClientConfig::builder_with_provider(provider())
+        let client = ClientConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots.clone())
             .with_client_auth_cert(chain.clone(), key.clone_key())?;
-        let server = ServerConfig::builder_with_provider(provider())
+        let server = ServerConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()?
             .with_client_cert_verifier(
-                WebPkiClientVerifier::builder_with_provider(roots, provider()).build()?,
+                WebPkiClientVerifier::builder_with_provider(roots, crypto_provider()).build()?,
             )
             .with_single_cert(chain, key)?;
         Ok(DataPeer { name: name.to_owned().try_into()?, client: Arc::new(client), server: Arc::new(server) })

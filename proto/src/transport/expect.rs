@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use super::{
     identity::{Fingerprint, Identity, IdentityError, IdentityKind},
-    tls::{ALPN, Material, TlsState, holds_key, only_tls13, provider, refusal},
+    tls::{ALPN, Material, TlsState, crypto_provider, holds_key, only_tls13, refusal},
 };
 
 /// The fingerprints by which a node is accepted: the current certificate, and the next one until it is confirmed.
@@ -127,7 +127,7 @@ impl ClientTls {
         let material = self.own.as_ref().map(TlsState::material);
         let roots = material.as_ref().map(|material| material.roots.clone());
         let verifier = ServerVerifier { roots, expect: self.expect.clone() };
-        let builder = ClientConfig::builder_with_provider(provider())
+        let builder = ClientConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&TLS13])
             .expect("ring's suites include TLS 1.3")
             .dangerous()
@@ -220,7 +220,7 @@ impl ServerCertVerifier for ServerVerifier {
     ) -> Result<ServerCertVerified, rustls::Error> {
         if let Some(anchor) = self.anchor(intermediates)? {
             let parsed = ParsedCertificate::try_from(end_entity)?;
-            let algorithms = provider().signature_verification_algorithms.all;
+            let algorithms = crypto_provider().signature_verification_algorithms.all;
             verify_server_cert_signed_by_trust_anchor(&parsed, &anchor, intermediates, now, algorithms)?;
         }
         self.check(end_entity).map_err(refusal)?;
@@ -246,6 +246,6 @@ impl ServerCertVerifier for ServerVerifier {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        provider().signature_verification_algorithms.supported_schemes()
+        crypto_provider().signature_verification_algorithms.supported_schemes()
     }
 }

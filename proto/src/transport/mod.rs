@@ -85,6 +85,6 @@ pub use self::{
         Keepalive, NODE_PING_INTERVAL, NODE_PING_LIMIT, NODE_RECONNECT_LIMIT, connect_tls_once,
         connect_unix_once,
     },
-    tls::{TlsError, TlsState},
+    tls::{TlsError, TlsState, crypto_provider},
     unix_socket::{ProcessDetails, SocketError, SocketPathTooLong, SocketPolicy, bind_unix, group_id},
 };

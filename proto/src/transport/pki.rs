@@ -16,7 +16,7 @@ use x509_parser::{certification_request::X509CertificationRequest, prelude::From
 
 use super::{
     identity::{Fingerprint, Identity, MASTER_DNS_NAME},
-    tls::provider,
+    tls::crypto_provider,
 };
 use crate::v1;
 
@@ -370,7 +370,7 @@ fn common_name(name: &str) -> DistinguishedName {
 
 fn new_serial() -> Result<SerialNumber, PkiError> {
     let mut bytes = [0; 16];
-    provider().secure_random.fill(&mut bytes).map_err(|_| PkiError::Random)?;
+    crypto_provider().secure_random.fill(&mut bytes).map_err(|_| PkiError::Random)?;
     // Positive, and of full length whatever was drawn.
     bytes[0] = bytes[0] & 0x7f | 0x40;
     Ok(SerialNumber::from_slice(&bytes))

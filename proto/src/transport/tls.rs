@@ -31,7 +31,8 @@ use super::{
 pub(crate) const ALPN: &[u8] = b"h2";
 
 /// The one cryptography provider. Never taken from the process default, which another library could set.
-pub(crate) fn provider() -> Arc<CryptoProvider> {
+#[expect(deprecated, reason = "ring has no post-quantum key exchange; Cargo.toml says why it is used")]
+pub fn crypto_provider() -> Arc<CryptoProvider> {
     static PROVIDER: LazyLock<Arc<CryptoProvider>> =
         LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
     PROVIDER.clone()
@@ -167,7 +168,8 @@ impl Material {
         let roots = Arc::new(roots);
         let ca = authorities.into_iter().next().ok_or(TlsError::NoCa)?;
         // The CA is sent along, so that a host that only knows its digest can check the chain.
-        let key = CertifiedKey::from_der(vec![certificate, ca], key, &provider()).map_err(TlsError::Key)?;
+        let key =
+            CertifiedKey::from_der(vec![certificate, ca], key, &crypto_provider()).map_err(TlsError::Key)?;
         let key = Arc::new(key);
         let server = Arc::new(server_config(&key));
         Ok(Self { identity, fingerprint, key_fingerprint, validity, roots, key, server })
@@ -175,7 +177,7 @@ impl Material {
 }
 
 fn server_config(key: &Arc<CertifiedKey>) -> ServerConfig {
-    let mut config = ServerConfig::builder_with_provider(provider())
+    let mut config = ServerConfig::builder_with_provider(crypto_provider())
         .with_protocol_versions(&[&TLS13])
         .expect("ring's suites include TLS 1.3")
         .with_client_cert_verifier(Arc::new(AnyMember))
@@ -230,7 +232,7 @@ impl ClientCertVerifier for AnyMember {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        provider().signature_verification_algorithms.supported_schemes()
+        crypto_provider().signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -240,7 +242,7 @@ pub(crate) fn holds_key(
     certificate: &CertificateDer<'_>,
     signature: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, rustls::Error> {
-    let algorithms = &provider().signature_verification_algorithms;
+    let algorithms = &crypto_provider().signature_verification_algorithms;
     rustls::crypto::verify_tls13_signature(message, certificate, signature, algorithms)
 }
 

@@ -57,7 +57,11 @@ impl Client {
     pub(super) fn send(&self, web: &Web, method: &str, path: &str, body: &str) -> Reply {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(web.directory.join("cert.pem")).unwrap()).unwrap();
-        let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let config = ClientConfig::builder_with_provider(muster_proto::transport::crypto_provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
         let tls = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap();
         let mut stream = StreamOwned::new(tls, TcpStream::connect(&web.address).unwrap());
         stream.sock.set_read_timeout(Some(STATE_LIMIT)).unwrap();

@@ -15,7 +15,7 @@ use crate::harness::cluster::{Cluster, wait_for};
 fn refuse_handshakes(cluster: &Cluster, node: u32) {
     let pair = cluster.node_dir(node).join("state/node/node.pem");
     let certificate = CertificateDer::from_pem_file(&pair).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = muster_proto::transport::crypto_provider();
     let mut nobody = RootCertStore::empty();
     nobody.add(certificate.clone()).unwrap();
     let verifier =

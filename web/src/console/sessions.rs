@@ -9,8 +9,7 @@ use std::{
 
 use http::{HeaderMap, StatusCode, header};
 use muster_host::{hex_of, lock, web::SESSION_PREFIX};
-use muster_proto::v1::LoginResponse;
-use rustls::crypto::ring;
+use muster_proto::{transport::crypto_provider, v1::LoginResponse};
 
 use crate::{
     answer::Refusal,
@@ -115,7 +114,7 @@ pub(crate) fn secret() -> Result<String, Refusal> {
     let mut secret = [0; SECRET_BYTES];
     let no_secret =
         |_| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "cannot get random bytes from the system");
-    ring::default_provider().secure_random.fill(&mut secret).map_err(no_secret)?;
+    crypto_provider().secure_random.fill(&mut secret).map_err(no_secret)?;
     Ok(hex_of(&secret))
 }
 

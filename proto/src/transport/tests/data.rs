@@ -9,7 +9,7 @@ use rustls::{
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::*;
-use crate::transport::tls::{ALPN, provider};
+use crate::transport::tls::{ALPN, crypto_provider};
 
 /// Certificate and key as a TLS library takes them: the product's own types refuse them.
 fn data(ca: &Ca) -> (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>) {
@@ -32,7 +32,7 @@ async fn knock(
 ) -> io::Result<u8> {
     let mut roots = RootCertStore::empty();
     roots.add(authority(&fixture.ca)).unwrap();
-    let config = ClientConfig::builder_with_provider(provider())
+    let config = ClientConfig::builder_with_provider(crypto_provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
         .with_root_certificates(roots)
@@ -67,7 +67,7 @@ async fn a_data_certificate_opens_no_service() {
 async fn a_server_with_a_data_certificate_is_nobody() {
     let ca = Ca::create(CLUSTER, now()).unwrap();
     let (chain, key) = data(&ca);
-    let config = ServerConfig::builder_with_provider(provider())
+    let config = ServerConfig::builder_with_provider(crypto_provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
         .with_no_client_auth()

@@ -13,7 +13,6 @@ use futures::future::{try_join, try_join_all};
 use muster_devcluster::Layout;
 use rustls::{
     ClientConfig, RootCertStore,
-    crypto::ring,
     pki_types::{CertificateDer, ServerName, pem::PemObject},
 };
 use tokio::{
@@ -102,7 +101,7 @@ fn server(layout: &Layout) -> Result<(SocketAddr, TlsConnector), Failure> {
     let address = fs::read_to_string(directory.join("address"))?.parse()?;
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(directory.join("cert.pem"))?)?;
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(muster_proto::transport::crypto_provider())
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_no_client_auth();
