@@ -58,11 +58,7 @@ pub struct NodeFacts {
 
 /// Control characters as blanks, and no longer than allowed.
 fn bounded_text(text: &str) -> String {
-    let mut end = text.len().min(FACT_BYTES_MAX);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    text[..end].replace(char::is_control, " ").trim().to_owned()
+    text[..text.floor_char_boundary(FACT_BYTES_MAX)].replace(char::is_control, " ").trim().to_owned()
 }
 
 impl NodeFacts {

@@ -105,8 +105,7 @@ impl JobError {
             text.extend(reason.as_ref().map(|reason| format!("{node}: {reason}\n")));
         }
         if text.len() > ERROR_BYTES_MAX {
-            let end = (0..=ERROR_BYTES_MAX).rev().find(|end| text.is_char_boundary(*end));
-            text.truncate(end.unwrap_or_default());
+            text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX));
             text.push_str("\n[cut]\n");
         }
         text

@@ -41,8 +41,7 @@ impl NodeOutput {
 }
 
 fn cut_text(text: &mut String, bytes_max: usize) {
-    let end = (0..=bytes_max.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
-    text.truncate(end.unwrap_or(0));
+    text.truncate(text.floor_char_boundary(bytes_max));
 }
 
 /// Cuts output until a phase's reports are within the bound: scripts that allowed share one half of it, those that
