@@ -86,7 +86,11 @@ pub(crate) async fn poll_progress(
     followed: u64,
     others: &VecDeque<u64>,
 ) -> Infallible {
-    let Some(bars) = bars else { return std::future::pending().await };
+    let Some(bars) = bars else {
+        loop {
+            std::future::pending::<()>().await;
+        }
+    };
     loop {
         tokio::time::sleep(POLL_PERIOD).await;
         // The follower reports a lost master.

@@ -141,7 +141,7 @@ mod tests {
         let new_cluster = context.new_cluster.as_deref();
         ExplainRequest {
             op,
-            cluster: Some(cluster).filter(|_| new_cluster.is_none()),
+            cluster: new_cluster.is_none().then_some(cluster),
             new_cluster,
             pending: context.pending.as_ref(),
             node_facts: context.node_facts.as_ref(),

@@ -1,10 +1,5 @@
 //! The black-box suites: `gnt` and other clients against real daemons, and the tidy checks of this repository.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "all of this crate is test code, helpers outside of test functions too"
-)]
-
 mod backup_model;
 mod backups;
 mod boot_media;

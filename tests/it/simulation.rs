@@ -144,7 +144,6 @@ fn seen(checker: Checker) {
 }
 
 /// The same for what few seeds show: the search begins where it was found when this was written, only to save time.
-#[expect(clippy::print_stdout, reason = "what was counted is part of the result")]
 fn seen_from(seed: u64, checker: Checker) {
     let mut mutations = MUTATIONS.iter().filter(|(_, by)| *by == checker).map(|(mutation, _)| *mutation);
     let mutation: Mutation = mutations.next().expect("every checker has a mutation");

@@ -26,7 +26,6 @@ pub(crate) fn is_root() -> bool {
 }
 
 /// Returns the lab's directory if the test runs inside one. Otherwise it runs the test again in a new lab, and returns `None`.
-#[expect(clippy::print_stdout, reason = "it is the test's output")]
 pub(crate) fn enter(lab: &str) -> Option<PathBuf> {
     if let Some(dir) = env::var_os("MUSTER_LAB") {
         return Some(dir.into());

@@ -52,7 +52,8 @@ pub fn parse(params: &mut Params, cluster: &ClusterInfo) -> Result<InstanceAdd, 
     let template = params.parsed("disk_template", templates, |name| DiskTemplate::parse(name.as_str()?))?;
     let template = template.unwrap_or_else(|| policy(&cluster.ipolicy).default_template());
     // Clients send disks with the template diskless too, and Ganeti creates none.
-    let disks = Some(disks(params)?).filter(|_| template.has_disks()).unwrap_or_default();
+    let disks = disks(params)?;
+    let disks = if template.has_disks() { disks } else { Vec::new() };
     let nics = nics(params, cluster)?;
     let (os, no_install) = (params.checked_text("os", OsName::parse)?, params.is_on("no_install")?);
     Ok(InstanceAdd {

@@ -84,7 +84,7 @@ impl FromStr for Digest {
             return Err(DigestError);
         }
         let mut bytes = [0; DIGEST_BYTES];
-        for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+        for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
             *byte = digit(pair[0])? * 16 + digit(pair[1])?;
         }
         Ok(Digest(bytes))

@@ -46,7 +46,7 @@ pub(crate) fn cases() -> Vec<Case> {
     let case = |(index, (cluster, context, op)): (usize, (Cluster, SubmitContext, Op))| {
         let local = cluster.master.clone();
         let name = format!("example {index}: {}({})", op.row().op_id, op.target());
-        let cluster = Some(cluster).filter(|_| context.new_cluster.is_none());
+        let cluster = context.new_cluster.is_none().then_some(cluster);
         Case { name, local, cluster, context, op }
     };
     all_examples().into_iter().enumerate().map(case).collect()

@@ -104,7 +104,7 @@ fn e4_in_version_2_post_scripts_see_the_state_before_and_after() {
             );
             let is_post = call.phase == HookPhase::Post;
             for (name, value) in prepared.env_post.iter() {
-                assert_eq!(call.env.get(name), Some(value).filter(|_| is_post), "{}: {name}", case.name);
+                assert_eq!(call.env.get(name), is_post.then_some(value), "{}: {name}", case.name);
             }
             for (name, value) in prepared.env.iter().filter(|(name, _)| *name != "MASTER") {
                 assert_eq!(call.env.get(name), Some(value), "{}: {name}", case.name);

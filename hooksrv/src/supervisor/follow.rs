@@ -64,7 +64,7 @@ impl Supervisor {
             self.exited().await.map(|()| false)
         };
         match (tokio::time::timeout(EXIT_MAX, settled).await, self) {
-            (Ok(Ok(true)), Supervisor::Own(worker)) => Some(worker).filter(|_| !was_signaled),
+            (Ok(Ok(true)), Supervisor::Own(worker)) => (!was_signaled).then_some(worker),
             (Ok(Ok(_)), _) => None,
             (Ok(Err(_)) | Err(_), supervisor) => {
                 supervisor.kill().await;

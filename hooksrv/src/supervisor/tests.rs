@@ -38,7 +38,7 @@ fn this_program_is_a_supervisor_where_it_is_asked_to_be() {
         assert!(!run_dir.report_path().exists());
         return;
     }
-    run_supervisor(prepare_process(), run_dir.dir());
+    let _ = run_supervisor(prepare_process(), run_dir.dir());
 }
 
 struct Run {

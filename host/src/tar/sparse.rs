@@ -33,7 +33,7 @@ pub(super) fn gnu_map(
     let (mut map, mut entries, mut continues) = (Vec::new(), header[386..482].to_vec(), header[482] != 0);
     loop {
         // Only the last block has unused entries, which bounds this loop by the length of the map.
-        for field in entries.chunks_exact(12) {
+        for field in entries.as_chunks::<12>().0 {
             match field[0] {
                 0 if continues => return Err(corrupt("an invalid map of a sparse file")),
                 0 => break,

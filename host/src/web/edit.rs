@@ -124,7 +124,7 @@ pub fn replace_user(bytes: &[u8], name: &str, user: Option<&User>) -> Vec<u8> {
         if !content.last().is_none_or(is_end) {
             content.push(b'\n');
         }
-        content.extend(user.line(name).bytes().chain([b'\n']));
+        content.extend(user.line(name).bytes().chain(*b"\n"));
     }
     content
 }

@@ -95,7 +95,7 @@ pub fn run(config: &Config, file: &Path, key_file: Option<&Path>) -> Result<Stri
         let made = keys.map_or_else(|| ClusterKeys::create(cluster.uuid, wall_clock_ms()), Ok);
         let keys = made.map_err(|error| error_chain(&error))?;
         let key = keys.master_key().map_err(|error| error_chain(&error))?;
-        untold = Some(key).filter(|_| is_new || obeyed.is_some_and(|obeyed| !keys.holds(obeyed)));
+        untold = (is_new || obeyed.is_some_and(|obeyed| !keys.holds(obeyed))).then_some(key);
         Ok(encode(&keys))
     })?;
     let runtime = tokio::runtime::Runtime::new().map_err(RestoreFailure::Runtime)?;

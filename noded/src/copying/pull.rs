@@ -101,7 +101,7 @@ pub(crate) fn pull(
         tokio::select! {
             biased;
             () = stopping.cancelled() => {}
-            () = cleanup::expire(node, id, own, Some(job).filter(|_| !is_done)) => {}
+            () = cleanup::expire(node, id, own, (!is_done).then_some(job)) => {}
         }
     });
     events

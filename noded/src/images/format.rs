@@ -82,7 +82,7 @@ pub fn identify(file: &impl ReadAt, length: u64, origin: Origin) -> Result<Heade
 
 /// Reads the size of an ISO 9660 volume from its primary descriptor: the number of blocks times their size.
 fn iso_bytes(head: &[u8]) -> Option<u64> {
-    let primary = head.get(0x8000..)?.chunks_exact(2048).find(|it| it.starts_with(b"\x01CD001"))?;
+    let primary = head.get(0x8000..)?.as_chunks::<2048>().0.iter().find(|it| it.starts_with(b"\x01CD001"))?;
     Some(little_endian(&primary[80..84]) * little_endian(&primary[128..130]))
 }
 

@@ -136,7 +136,7 @@ pub fn check_tables(file: &impl ReadAt, length: u64) -> Result<(), Refusal> {
     let file = Bounded { file, length };
     let table = |(offset, bytes): (u64, u64), what| file.read(offset, bytes, what);
     let cluster = 1_u64 << layout.cluster_bits;
-    for entry in table(layout.refcounts, "its refcount table")?.chunks_exact(8) {
+    for entry in table(layout.refcounts, "its refcount table")?.as_chunks::<8>().0 {
         let offset = big_endian(entry) & !(SECTOR_BYTES - 1);
         file.require(offset, if offset == 0 { 0 } else { cluster }, "a refcount block")?;
     }
@@ -145,7 +145,7 @@ pub fn check_tables(file: &impl ReadAt, length: u64) -> Result<(), Refusal> {
     // Entries that share one table must not make this read more than the file's length.
     let mut tables_left = length / cluster;
     let mut last_compressed = None;
-    for (l1_index, entry) in (0_u64..).zip(table(layout.l1, "its L1 table")?.chunks_exact(8)) {
+    for (l1_index, entry) in (0_u64..).zip(table(layout.l1, "its L1 table")?.as_chunks::<8>().0) {
         let offset = big_endian(entry) & OFFSET;
         if offset == 0 {
             continue;

@@ -59,7 +59,7 @@ pub(super) fn partitioned_sectors(head: &[u8]) -> u64 {
     if !has_boot_signature(head) {
         return 0;
     }
-    let entries = || head[446..510].chunks_exact(16);
+    let entries = || head[446..510].as_chunks::<16>().0.iter();
     // The boot sector of a file system has the same signature, and code in the place of the table.
     if entries().any(|entry| entry[0] & 0x7f != 0) {
         return 0;

@@ -23,5 +23,6 @@ mod process;
 mod program;
 mod qemu;
 mod screens;
+#[expect(clippy::print_stdout, reason = "it is the test's output")]
 #[path = "../../../tests/storage/lab.rs"]
 mod storage_lab;

@@ -106,7 +106,6 @@ impl Hypervisor {
 }
 
 /// The program: reads the command line, does the verb, tells what went wrong.
-#[must_use]
 pub fn main() -> ExitCode {
     match run(Args::parse()) {
         Ok(text) => {

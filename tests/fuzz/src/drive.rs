@@ -29,7 +29,7 @@ pub(crate) trait Nodes {
 
 pub(crate) fn drive(cluster: &Cluster, submission: Submission, nodes: &mut impl Nodes) {
     // An example with a cluster of its own makes a new one.
-    let present = Some(cluster.clone()).filter(|_| submission.context.new_cluster.is_none());
+    let present = submission.context.new_cluster.is_none().then(|| cluster.clone());
     let mut engine = Engine::new(cluster.master.clone(), present);
     let (mut now, mut next_job) = (Now { wall_ms: 1_900_000_000_000, mono_ms: 0 }, submission.id);
     let mut inputs = VecDeque::from([Input::Submit(Box::new(submission))]);

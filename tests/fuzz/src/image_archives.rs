@@ -8,7 +8,12 @@ pub(crate) fn read(data: &[u8]) {
     check(data);
     // Hardly any mutation keeps the checksum of a header right.
     let mut mended = data.to_vec();
-    mended.chunks_exact_mut(512).filter(|block| block[257..].starts_with(b"ustar")).for_each(seal);
+    mended
+        .as_chunks_mut::<512>()
+        .0
+        .iter_mut()
+        .filter(|block| block[257..].starts_with(b"ustar"))
+        .for_each(|block| seal(block));
     check(&mended);
 }
 

@@ -194,7 +194,6 @@ impl Case<'_> {
     }
 }
 
-#[expect(clippy::print_stdout, reason = "it names the case that fails")]
 pub(super) fn check(variant: Variant, operation: Operation, failure: Failure) {
     println!("{variant:?}, {operation:?}, {failure:?}");
     let site = Site::new(variant);

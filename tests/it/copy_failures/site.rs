@@ -175,7 +175,6 @@ impl Site {
 }
 
 impl Drop for Site {
-    #[expect(clippy::print_stderr, reason = "the diagnostics of a failed test")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             for line in ["job list", "instance info web1"] {

@@ -75,7 +75,6 @@ impl Drop for StopGuard<'_> {
 }
 
 /// Load and kills, then the checks.
-#[expect(clippy::print_stderr, reason = "the numbers of the run")]
 pub(super) fn crash_run(seed: u64, mut plan: Kills) {
     if std::env::var_os("MUSTER_TEST_LONG").is_some() {
         plan.count *= LONG;
@@ -163,7 +162,6 @@ fn outcomes(jobs: &BTreeMap<u64, v1::Job>) -> String {
 }
 
 /// Only a failed undo may leave a difference, and its job's repair takes that away.
-#[expect(clippy::print_stderr, reason = "what an operator would have to see to")]
 fn nodes_differ(cluster: &Cluster, jobs: &[v1::Job]) -> Vec<String> {
     let undos: Vec<v1::FailedUndo> = jobs.iter().flat_map(|job| job.failed_undos.clone()).collect();
     let mut findings = differences(cluster, &undos);
@@ -191,7 +189,6 @@ fn nodes_differ(cluster: &Cluster, jobs: &[v1::Job]) -> Vec<String> {
 }
 
 /// Waits for cleanups, which are tried again now and then, until nothing differs but what failed undos explain.
-#[expect(clippy::print_stderr, reason = "what an operator would have to see to")]
 fn differences(cluster: &Cluster, undos: &[v1::FailedUndo]) -> Vec<String> {
     let is_explained = |difference: &disks::Difference| undos.iter().any(|undo| difference.is_of_undo(undo));
     let (mut left, mut explained) = (Vec::new(), Vec::new());

@@ -197,7 +197,6 @@ pub(super) fn check_end(group: &Group, master: u32, answered: &[Answered]) {
 }
 
 /// Prints how a run's times are distributed.
-#[expect(clippy::print_stderr, reason = "the numbers of the run")]
 pub(super) fn print(what: &str, mut times: Vec<Duration>) {
     times.sort();
     let at = |permille: usize| times[(times.len() - 1) * permille / 1000];

@@ -11,7 +11,6 @@ use crate::harness::{
 };
 
 /// The end of a command that began while there was no majority, with the time that it took.
-#[expect(clippy::print_stderr, reason = "the numbers of the run")]
 fn told(what: &str, begun: Instant, running: Running) -> Output {
     let output = running.finish();
     eprintln!("{what}: {:?}, exit {:?}: {}", begun.elapsed(), output.status.code(), output.stderr.trim());

@@ -36,7 +36,6 @@ fn comes_back(cluster: &Cluster, master: u32, node: u32) {
     wait_for("it knows the master", || ask::master(&socket) == Some(format!("node{master}")));
 }
 
-#[expect(clippy::print_stderr, reason = "the numbers of the run")]
 fn print_time(what: &str, since: Instant) {
     eprintln!("{what}: {:?}", since.elapsed());
 }

@@ -19,7 +19,6 @@ fn is_running(group: &Group, instance: &str) -> bool {
     })
 }
 
-#[expect(clippy::print_stderr, reason = "the numbers of the run")]
 fn print_time(what: &str, begun: std::time::Instant) {
     eprintln!("{what} after {:?}", begun.elapsed());
 }

@@ -8,7 +8,6 @@ use rustix::process::Pid;
 /// Says that this machine can't run a test, or a part of it. `MUSTER_NOT_RUN` names a file that collects what is said, for the end
 /// of `deploy/test.sh`; `fail`, as in CI, makes it a failure.
 #[track_caller]
-#[expect(clippy::print_stdout, reason = "it is the test's result")]
 pub(crate) fn not_run(what: &str) {
     println!("not run: {what}");
     let Some(place) = std::env::var_os("MUSTER_NOT_RUN") else { return };

@@ -18,7 +18,6 @@ const FREEZES: usize = 3;
 const RESUME_LIMIT_BUSY: Duration = Duration::from_secs(20);
 
 /// Freezes all of node2, and tells what was frozen and how long the guest's writes were held up.
-#[expect(clippy::print_stdout, reason = "the gap is part of the result")]
 fn freeze(cluster: &Cluster) -> (Vec<Pid>, Duration) {
     cluster.devcluster(&["pause", "node2"]).exits(0);
     let frozen = processes_on(cluster, 2);

@@ -156,7 +156,6 @@ pub(super) struct Asked(JoinHandle<(Output, Duration)>);
 impl Asked {
     /// Its end; prints what it said and how long it took.
     #[track_caller]
-    #[expect(clippy::print_stderr, reason = "the figures of the run")]
     pub(super) fn finish(self) -> Output {
         let (output, time) = self.0.join().unwrap();
         let said = format!("{}{}", output.stdout, output.stderr);
@@ -174,7 +173,6 @@ impl Asked {
 }
 
 /// Prints what took how long.
-#[expect(clippy::print_stderr, reason = "the figures of the run")]
 pub(super) fn took(what: &str, since: Instant) {
     eprintln!("{:.1?}: {what}", since.elapsed());
 }

@@ -34,7 +34,6 @@ impl Drop for End<'_> {
 }
 
 /// One trouble, from its begin to its end.
-#[expect(clippy::print_stderr, reason = "the log of the run")]
 fn trouble(hosts: &Hosts, random: &mut Random) {
     let host = u32::try_from(random.range(1, u64::from(HOSTS))).unwrap();
     let (one, other): (Vec<u32>, Vec<u32>) = (1..=HOSTS).partition(|_| random.below(2) == 0);
@@ -99,7 +98,6 @@ impl Client {
         client
     }
 
-    #[expect(clippy::print_stderr, reason = "the figures of the run")]
     fn check(&self, hosts: &Hosts) {
         let Client { host, asked, answered, unknown, reasons } = self;
         eprintln!("client {host}: {} of {asked} answered", reasons.len());

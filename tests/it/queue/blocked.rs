@@ -20,7 +20,6 @@ fn has_begun(cluster: &Cluster, id: u64) -> bool {
 }
 
 /// A job that starts web1 on node2, which stands still: it was killed, and the job is blocked.
-#[expect(clippy::print_stderr, reason = "what was measured is part of the result")]
 fn blocked_job(cluster: &Cluster) -> u64 {
     cluster.faults(2, "[guest_start]\ndelay_ms = 600000\n");
     let id = cluster.submit("instance start web1");

@@ -36,7 +36,6 @@ fn processes(cluster: &Cluster, count: usize) -> Vec<Pid> {
 
 /// Kills a job that holds web1; gives the next job on web1, which waited for it and starts.
 #[track_caller]
-#[expect(clippy::print_stderr, reason = "what was measured is part of the result")]
 fn kill(cluster: &Cluster, what: &str, id: u64) -> u64 {
     let next = cluster.submit("instance modify -p 2 web1");
     assert!(waits_for(cluster, next).contains(&format!("job {id}, which holds")));

@@ -27,7 +27,6 @@ pub(super) const BITMAP_LAG: Duration = Duration::from_secs(8);
 
 /// Waits for the primary's resync with this index, and returns the bytes that it has sent.
 #[track_caller]
-#[expect(clippy::print_stdout, reason = "the figures of the run")]
 fn sent(cluster: &Cluster, index: usize, method: &str) -> u64 {
     let find = || {
         cluster

@@ -25,8 +25,8 @@ fn parts(policy: &InstancePolicy) -> Map<String, Value> {
     let ratio = |text: &Option<String>| text.as_ref()?.parse::<f64>().ok().map(Value::from);
     let ganetis = |name: &String| if name == "mirror" { "drbd".to_owned() } else { name.clone() };
     let parts = [
-        ("minmax", Some(json!(policy.bounds)).filter(|_| !policy.bounds.is_empty())),
-        ("std", Some(json!(policy.std)).filter(|_| !policy.std.is_empty())),
+        ("minmax", (!policy.bounds.is_empty()).then(|| json!(policy.bounds))),
+        ("std", (!policy.std.is_empty()).then(|| json!(policy.std))),
         ("disk-templates", policy.disk_templates.as_ref().map(|names| names.iter().map(ganetis).collect())),
         ("vcpu-ratio", ratio(&policy.vcpu_ratio)),
         ("spindle-ratio", ratio(&policy.spindle_ratio)),

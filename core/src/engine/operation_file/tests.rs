@@ -20,7 +20,7 @@ fn all_files() -> Vec<(bool, Value)> {
         let given =
             CheckInput { cluster: &cluster, context, local: &cluster.master, undone: &[], hosts: None };
         let prepared = op.prepare(given, &job.facts()).ok()?;
-        let stored = Some(&cluster).filter(|_| context.new_cluster.is_none());
+        let stored = context.new_cluster.is_none().then_some(&cluster);
         let text = operation_file(&job, stored, Some(&prepared.plan));
         Some((
             serde_json::to_string(&op).unwrap().contains(examples::SECRET),

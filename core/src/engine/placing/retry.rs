@@ -22,8 +22,7 @@ impl Engine {
         let job = &self.jobs[&id];
         let roles = job.placement.as_ref().filter(|placement| placement.denials < DENIALS_MAX)?.roles?;
         let Nodes { primary, secondary } = Nodes::of(job.prepared()?.plan.claim()?);
-        let chosen =
-            [Some(primary).filter(|_| roles.has_primary()), secondary.filter(|_| roles.has_secondary())];
+        let chosen = [roles.has_primary().then_some(primary), secondary.filter(|_| roles.has_secondary())];
         let is_chosen = |node: &NodeName| {
             chosen.iter().flatten().any(|it| it == node.as_str()) && !job.masters.contains(node)
         };

@@ -76,7 +76,7 @@ impl ClientRequest {
     /// Returns the hash of its session's secret.
     pub(crate) fn session(&self) -> Option<&str> {
         if let Claim::Bearer(hash) = &self.origin.claim {
-            Some(hash.as_str()).filter(|_| self.who.has_session)
+            self.who.has_session.then_some(hash.as_str())
         } else {
             None
         }

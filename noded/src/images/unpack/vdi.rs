@@ -41,8 +41,9 @@ pub(super) fn check(file: &Bounded<'_>) -> Result<(), Refusal> {
         return Err(Refusal::Corrupt("its block map is too large".to_owned()));
     }
     let map = file.read(map, 4 * blocks, "its block map")?;
-    for (index, place) in
-        (0..).zip(map.chunks_exact(4).map(little_endian)).filter(|(_, place)| *place < DISCARDED)
+    for (index, place) in (0..)
+        .zip(map.as_chunks().0.iter().map(|entry| u64::from(u32::from_le_bytes(*entry))))
+        .filter(|(_, place)| *place < DISCARDED)
     {
         let used = block_bytes.min(disk_bytes.saturating_sub(index * block_bytes));
         file.require(data + place * block_bytes, used, "a data block")?;

@@ -30,7 +30,7 @@ const BLOCKS_MAX: u64 = 4 << 20;
 
 /// Returns what follows the identifier in one of the first `count` entries.
 fn find(entries: &[u8], count: u64, id: Uuid) -> Result<&[u8], Refusal> {
-    let mut entries = entries.chunks_exact(ENTRY_BYTES).zip(0..count);
+    let mut entries = entries.as_chunks::<ENTRY_BYTES>().0.iter().zip(0..count);
     let found = entries.find_map(|(entry, _)| entry.strip_prefix(&id.to_bytes_le()));
     found.ok_or_else(|| Refusal::Corrupt(format!("its VHDX tables lack the entry {id}")))
 }
@@ -72,8 +72,9 @@ fn check_blocks(file: &Bounded<'_>, table: u64, block_bytes: u64, disk_bytes: u6
         return Err(Refusal::Corrupt(format!("its disk has {disk_bytes} bytes")));
     }
     let table = file.read(table, 8 * (blocks + (blocks - 1) / chunk_blocks), "its block table")?;
-    let entries =
-        (1_u64..).zip(table.chunks_exact(8)).filter(|(number, _)| !number.is_multiple_of(chunk_blocks + 1));
+    let entries = (1_u64..)
+        .zip(table.as_chunks::<8>().0)
+        .filter(|(number, _)| !number.is_multiple_of(chunk_blocks + 1));
     for (index, entry) in (0..).zip(entries.map(|(_, entry)| little_endian(entry))) {
         if entry & 7 == FULLY_PRESENT {
             file.require(

@@ -100,14 +100,21 @@ fn check_grains(file: &Bounded<'_>, header: &[u8]) -> Result<(), Refusal> {
     let mut tables_left = file.length / (4 * TABLE_ENTRIES);
     // The sector of the last grain in the file, and its index on the disk.
     let mut last = (0, 0);
-    for (index, sector) in
-        (0..).zip(directory.chunks_exact(4).map(little_endian)).filter(|(_, sector)| *sector != 0)
+    for (index, sector) in (0..)
+        .zip(directory.as_chunks().0.iter().map(|entry| u64::from(u32::from_le_bytes(*entry))))
+        .filter(|(_, sector)| *sector != 0)
     {
         let table = file.read(bytes(sector), 4 * TABLE_ENTRIES, "a grain table")?;
         tables_left = tables_left
             .checked_sub(1)
             .ok_or_else(|| Refusal::Corrupt("its grain tables overlap".to_owned()))?;
-        last = table.chunks_exact(4).map(little_endian).zip(index * TABLE_ENTRIES..).fold(last, Ord::max);
+        last = table
+            .as_chunks()
+            .0
+            .iter()
+            .map(|entry| u64::from(u32::from_le_bytes(*entry)))
+            .zip(index * TABLE_ENTRIES..)
+            .fold(last, Ord::max);
     }
     match last {
         (..FIRST_GRAIN_SECTOR, _) => Ok(()),

@@ -59,7 +59,7 @@ fn colour(colour: Color) -> Option<u8> {
 
 pub(crate) fn render(screen: &Screen) -> Markup {
     let (rows, columns) = screen.size();
-    let cursor = Some(screen.cursor_position()).filter(|_| !screen.hide_cursor());
+    let cursor = (!screen.hide_cursor()).then(|| screen.cursor_position());
     let row = |row: u16| {
         let mut pieces: Vec<(Look, String)> = Vec::new();
         for column in 0..columns.get() {

@@ -60,7 +60,7 @@ pub(crate) async fn be_node(layout: &Layout) -> Result<(), Failure> {
         Default::default(),
     );
     let working = VICTIMS.map(async |victim| {
-        for round in 0.. {
+        for round in 0..=u32::MAX {
             // However it ends.
             client.job(modify(victim, round)).await.ok();
             sleep(PAUSE).await;
