@@ -6,6 +6,7 @@ const crypto = require("node:crypto");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const https = require("node:https");
+const { Provider } = require("../.cache/js/node_modules/oidc-provider");
 
 const [directory, redirectUri] = process.argv.slice(2);
 const read = (name) => fs.readFileSync(`${directory}/${name}`);
@@ -34,7 +35,6 @@ async function logIn(provider, context) {
 }
 
 async function main() {
-  const { default: Provider } = await import("../.cache/js/node_modules/oidc-provider/lib/index.js");
   const server = https.createServer({ cert: read("cert.pem"), key: read("key.pem") }).listen(0, "127.0.0.1");
   await once(server, "listening");
   const provider = new Provider(`https://localhost:${server.address().port}`, {
