@@ -65,7 +65,8 @@ class Cluster:
 
     def control_all(self, *lines: str) -> None:
         """Runs these side by side, because master candidates wait for each other."""
-        if any([it.wait(LIMIT_S) for it in [self.control(line) for line in lines]]):
+        statuses = [it.wait(LIMIT_S) for it in [self.control(line) for line in lines]]
+        if any(statuses):
             raise SystemExit(f"muster-devcluster failed: {lines}")
 
     def gnt(self, line: str) -> str:

@@ -45,7 +45,7 @@ class Controller:
         steps = [
             {f"muster.cluster.{module}": options, "register": name} for name, (module, options) in zip(names, tasks)
         ]
-        steps.append({"debug": {"msg": "results={{ [%s] | to_json | b64encode }}" % ", ".join(names)}})
+        steps.append({"debug": {"msg": "results={{ [" + ", ".join(names) + "] | to_json | b64encode }}"}})
         play = {"hosts": "localhost", "gather_facts": False, "ignore_errors": True, "tasks": steps}
         (self.home / "play.yml").write_text(json.dumps([play]))
         result = self.run(f"ansible-playbook play.yml {flags}", env)

@@ -7,6 +7,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
+
 from harness import TOP, Cluster, run
 
 PACKAGE_DIR = pytest.StashKey[Path]()

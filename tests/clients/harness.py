@@ -36,7 +36,7 @@ def run(command, *, env=None, cwd=None, exits=0):
     """Runs a list of arguments or a shell script, and checks its exit status unless `exits` is None."""
     arguments = ["sh", "-ec", command] if isinstance(command, str) else command
     pipes = {"stdin": subprocess.DEVNULL, "capture_output": True, "text": True}
-    result = subprocess.run(arguments, env=environment(env), cwd=cwd, timeout=LIMIT_S, **pipes)
+    result = subprocess.run(arguments, env=environment(env), cwd=cwd, timeout=LIMIT_S, check=False, **pipes)
     assert exits in (None, result.returncode), f"{command}: exit {result.returncode}\n{result.stdout}{result.stderr}"
     return result
 

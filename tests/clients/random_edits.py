@@ -6,6 +6,7 @@ import random
 from collections import Counter
 
 import muster
+
 from harness import PROGRAMS, run
 
 ADDRESSES = {"instance": "muster_instance.web", "network": "muster_network.lan"}

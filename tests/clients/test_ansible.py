@@ -5,6 +5,7 @@ import runpy
 from pathlib import Path
 
 import pytest
+
 from ansible_harness import Controller
 from harness import code_block
 

@@ -3,9 +3,10 @@
 import json
 
 import pytest
+from muster import v1
+
 from ansible_harness import Controller
 from harness import code_block
-from muster import v1
 from relay import Relay
 
 STRICT = {"ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "true"}
@@ -34,9 +35,9 @@ def inventory(ansible, env, file="muster.yml"):
 def test_groups_by_tag_project_and_node(cluster, ansible):
     groups, variables = inventory(ansible, cluster.env)
     assert groups == {
-        **dict.fromkeys(["muster", "tag_web", "os_none"], ["other", "web1"]),
-        **dict.fromkeys(["project_shop", "node_node2", "tag_env_prod", "running"], ["web1"]),
-        **dict.fromkeys(["project_default", "node_node3"], ["other"]),
+        **{group: ["other", "web1"] for group in ["muster", "tag_web", "os_none"]},
+        **{group: ["web1"] for group in ["project_shop", "node_node2", "tag_env_prod", "running"]},
+        **{group: ["other"] for group in ["project_default", "node_node3"]},
     }
     assert (variables["web1"]["ansible_host"], variables["web1"]["ansible_user"]) == ("198.51.100.7", "debian")
     assert "ansible_host" not in variables["other"]

@@ -5,8 +5,9 @@ from pathlib import Path
 import grpc
 import muster
 import pytest
-from harness import wait_for
 from muster import v1
+
+from harness import wait_for
 
 MASTERS = 3
 

@@ -5,6 +5,7 @@ import json
 import muster
 import pytest
 import yaml
+
 from harness import code_block, wait_for
 
 MASTERS = 3

@@ -9,6 +9,7 @@ from contextlib import contextmanager, suppress
 
 import muster
 import pytest
+
 from harness import LIMIT_S, PIP_OFFLINE, TOP, code_block, copy_checkout, environment, run, wait_for
 from random_edits import Session
 from relay import Lost, Relay

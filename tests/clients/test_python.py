@@ -8,8 +8,9 @@ from contextlib import contextmanager
 
 import muster
 import pytest
-from harness import TOP, code_block, run, wait_for
 from muster import v1
+
+from harness import TOP, code_block, run, wait_for
 from relay import Relay
 
 
@@ -103,9 +104,8 @@ def test_another_project_sees_and_changes_nothing(cluster, shop):
 
 
 def test_a_denial_has_each_node_script_and_output(cluster, admin):
-    with cluster.hook("instance-add-pre.d", r"echo full; printf '\033[2J\377' >&2; exit 7"):
-        with pytest.raises(muster.Denied) as caught:
-            admin.apply(admin.plan_instance(guest("denied", node="node2")), dry_run=True)
+    with cluster.hook("instance-add-pre.d", r"echo full; printf '\033[2J\377' >&2; exit 7"), pytest.raises(muster.Denied) as caught:
+        admin.apply(admin.plan_instance(guest("denied", node="node2")), dry_run=True)
     expected = tuple(muster.Objection(node, "50-guard", "full\n\x1b[2J\ufffd") for node in ("node1", "node2"))
     assert caught.value.objections == expected
     assert "50-guard on node2: full\n  \\x1b[2J" in str(caught.value)

@@ -2,8 +2,9 @@
 
 import muster
 import pytest
-from harness import LIMIT_S, wait_for
 from muster import v1
+
+from harness import LIMIT_S, wait_for
 from relay import Lost, Relay
 
 MASTERS = 3
@@ -50,9 +51,12 @@ def test_a_submission_without_an_answer_can_be_repeated_later(cluster):
         return response
 
     accepted = []
-    with Relay(cluster, lose) as relay, muster.connect(relay.socket, timeout=2) as client:
-        with pytest.raises(muster.Unreachable, match="may have accepted") as lost:
-            client.submit(add("unanswered"))
+    with (
+        Relay(cluster, lose) as relay,
+        muster.connect(relay.socket, timeout=2) as client,
+        pytest.raises(muster.Unreachable, match="may have accepted") as lost,
+    ):
+        client.submit(add("unanswered"))
     with muster.connect(cluster.sockets) as client:
         job = client.wait(client.submit(add("unanswered"), request_id=lost.value.request_id))
     assert set(accepted) <= {job.id}
@@ -82,6 +86,6 @@ def test_a_gap_in_the_events_is_reported(cluster):
 
 
 def test_an_old_master_is_refused(cluster):
-    with Relay(cluster, lambda *_: v1.ClusterInfo(version="0.2.0").SerializeToString()) as relay:
-        with pytest.raises(muster.Refused, match="Muster 0.2.0.*upgrade"):
-            muster.connect(relay.socket)
+    old = v1.ClusterInfo(version="0.2.0").SerializeToString()
+    with Relay(cluster, lambda *_: old) as relay, pytest.raises(muster.Refused, match="Muster 0.2.0.*upgrade"):
+        muster.connect(relay.socket)

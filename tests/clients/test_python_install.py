@@ -6,6 +6,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
+
 from harness import PIP_OFFLINE, code_block, copy_checkout, run, wait_for
 from relay import Lost, Relay
 

@@ -3,9 +3,6 @@
   ganeti_commands.py GANETI
 """
 
-# Ganeti can be imported only after its directory is on the path.
-# ruff: noqa: E402
-
 import glob
 import importlib
 import pkgutil

@@ -7,9 +7,6 @@ of three nodes that have the definition OS. Commands that the suite runs on a no
 in CLUSTER/qa, with its log. Prints each step's name, and why it failed.
 """
 
-# The suite can be imported only after its directory is on the path.
-# ruff: noqa: E402
-
 import contextlib
 import glob
 import json
@@ -28,7 +25,18 @@ sys.path[:0] = [suite, f"{suite}/qa", *glob.glob(f"{ganeti}/usr/share/ganeti/3.*
 import qa_config as qa_config_again
 import qa_utils as qa_utils_again
 from ganeti import pathutils
-from qa import qa_cluster, qa_config, qa_group, qa_instance, qa_job, qa_network, qa_node, qa_os, qa_tags, qa_utils
+from qa import (
+    qa_cluster,
+    qa_config,
+    qa_group,
+    qa_instance,
+    qa_job,
+    qa_network,
+    qa_node,
+    qa_os,
+    qa_tags,
+    qa_utils,
+)
 
 NAMES = ["qa-inst1", "qa-inst2", "qa-inst3", "qa-inst4", "qa-inst5"]
 SETTINGS = {
@@ -150,7 +158,7 @@ with (scratch / "log").open("w", buffering=1) as log:
             with contextlib.redirect_stdout(log):
                 step()
             result = "ok"
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 - any error of the suite is the result of its step
             traceback.print_exc(file=log)
             result = f"{type(error).__name__}: {' '.join(str(error).split())[:200]}"
             if name in CLEANUPS:

@@ -97,7 +97,7 @@ class Http(BaseHTTPRequestHandler):
 def self_signed():
     """Returns a context with the certificate that `openssl req -x509` makes, which claims to be a CA."""
     files = [DIRECTORY / "own.pem", DIRECTORY / "own.key"]
-    command = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=own -addext subjectAltName=IP:127.0.0.1".split()
+    command = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=own", "-addext", "subjectAltName=IP:127.0.0.1"]
     subprocess.run([*command, "-out", files[0], "-keyout", files[1]], check=True, capture_output=True)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*files)

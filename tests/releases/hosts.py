@@ -62,8 +62,8 @@ class Hosts:
     def run(self, program, *arguments, node=1, stdin=""):
         env = {"PATH": os.environ["PATH"], "COLUMNS": "1000", "MUSTER_SOCKET": str(self.node(node) / "run/master.sock")}
         command = [self.programs / program, *arguments]
-        options = {"capture_output": True, "text": True, "timeout": LIMIT_S, "check": False}
-        return subprocess.run(command, env=env, cwd=self.directory, input=stdin, **options)
+        options = {"capture_output": True, "text": True, "timeout": LIMIT_S}
+        return subprocess.run(command, env=env, cwd=self.directory, input=stdin, check=False, **options)
 
     def offers(self, program, flag, *words):
         return flag in self.run(program, *words, "--help").stdout

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 from ansible.constants import LOCALHOST
 from ansible.errors import AnsibleParserError
-from ansible.plugins.inventory import BaseInventoryPlugin, Constructable
 from ansible.utils.unsafe_proxy import wrap_var
+
+from ansible.plugins.inventory import BaseInventoryPlugin, Constructable
 
 from ..module_utils.connection import CONNECTION_OPTIONS, connect, import_problem
 

@@ -1,6 +1,7 @@
 """The resource muster_image."""
 
 import os
+from typing import ClassVar
 
 import muster
 from muster import v1
@@ -16,7 +17,7 @@ class Image(Resource):
     """An uploaded image. Muster can neither rename nor change one, so both mean a replacement."""
 
     kind = "image"
-    attributes = [
+    attributes: ClassVar[list[Attribute]] = [
         Attribute("name", String(), "The name.", required=True),
         Attribute("source", String(), "The path of a local file.", required=True),
         Attribute("id", String(), "The UUID.", computed=True),

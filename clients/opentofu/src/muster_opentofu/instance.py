@@ -1,5 +1,7 @@
 """The resource muster_instance."""
 
+from typing import ClassVar
+
 import muster
 from muster import v1
 from tf.schema import Attribute
@@ -14,8 +16,8 @@ class Instance(Described):
     """An instance. No change forces its replacement."""
 
     kind = "instance"
-    fields = list(v1.InstanceDescription.DESCRIPTOR.fields_by_name)
-    attributes = [
+    fields: ClassVar[list[str]] = list(v1.InstanceDescription.DESCRIPTOR.fields_by_name)
+    attributes: ClassVar[list[Attribute]] = [
         Attribute("name", String(), "The full name.", required=True),
         field("project", String(), "The project."),
         field("os", String(), "An image, an OS definition or `none`. A change reinstalls the instance."),

@@ -1,5 +1,7 @@
 """The resource muster_network."""
 
+from typing import ClassVar
+
 import muster
 from muster import v1
 from tf.schema import Attribute
@@ -13,8 +15,8 @@ class Network(Described):
     """A network with its connections to node groups."""
 
     kind = "network"
-    fields = list(v1.NetworkDescription.DESCRIPTOR.fields_by_name)
-    attributes = [
+    fields: ClassVar[list[str]] = list(v1.NetworkDescription.DESCRIPTOR.fields_by_name)
+    attributes: ClassVar[list[Attribute]] = [
         Attribute("name", String(), "The name.", required=True),
         field("subnet", String(), "The IPv4 subnet. A new network needs one, and it cannot change."),
         field("gateway", String(), "The IPv4 gateway, or `none`."),

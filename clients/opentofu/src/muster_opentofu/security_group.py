@@ -1,5 +1,7 @@
 """The resource muster_security_group."""
 
+from typing import ClassVar
+
 import muster
 from muster import v1
 from tf.schema import Attribute
@@ -13,8 +15,8 @@ class SecurityGroup(Described):
     """A list of firewall rules. Muster cannot rename one, so another name means a replacement."""
 
     kind = "security_group"
-    fields = list(v1.SecurityGroupDescription.DESCRIPTOR.fields_by_name)
-    attributes = [
+    fields: ClassVar[list[str]] = list(v1.SecurityGroupDescription.DESCRIPTOR.fields_by_name)
+    attributes: ClassVar[list[Attribute]] = [
         Attribute("name", String(), "The name, which is PROJECT.NAME for a group of a project.", required=True),
         field("rules", Set(String()), "All rules, such as `in tcp/80,443 from any`."),
         Attribute("id", String(), "The UUID.", computed=True),
