@@ -169,7 +169,8 @@ fn bad_descriptors_are_refused_with_the_value() {
 
 #[test]
 fn depth_and_size_are_bounded() {
-    check(&("<a>".repeat(90_000) + &"</a>".repeat(90_000)), &request(), &["its root is"]);
+    check(&("<a>".repeat(60_000) + &"</a>".repeat(60_000)), &request(), &["its root is"]);
+    check(&("<a>".repeat(90_000) + &"</a>".repeat(90_000)), &request(), &["too deeply nested"]);
     check(&" ".repeat(DESCRIPTOR_BYTES_MAX + 1), &request(), &["more than 2097152 bytes"]);
     check(&format!("<a{}/>", " b=''".repeat(3000)), &request(), &["too many"]);
     let with = |item: &str, count| {
