@@ -51,7 +51,7 @@ impl Service<http::Request<AxumBody>> for ActiveRoutes {
         Box::pin(async move {
             let mut answer = serving.routes.clone().oneshot(request).await?;
             let trouble = serving.trouble.as_ref().and_then(|trouble| trouble());
-            if let Some(Ok(trouble)) = trouble.map(HeaderValue::try_from) {
+            if let Some(Ok(trouble)) = trouble.map(|text| HeaderValue::from_bytes(text.as_bytes())) {
                 answer.headers_mut().insert(WARNING, trouble);
             }
             Ok(answer)

@@ -28,7 +28,7 @@ impl Forwarded {
     /// As it stands in the metadata.
     pub fn to_value(&self) -> HeaderValue {
         // A name that can't stand there is nobody's.
-        HeaderValue::try_from(format!("{} {} {}", self.role, self.node, self.user))
+        HeaderValue::from_bytes(format!("{} {} {}", self.role, self.node, self.user).as_bytes())
             .unwrap_or_else(|_| HeaderValue::from_static("none none nobody"))
     }
 

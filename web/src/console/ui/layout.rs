@@ -1,6 +1,6 @@
 //! The frame that all pages share.
 
-use http::{Response, StatusCode, header};
+use http::{HeaderValue, Response, StatusCode, header};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use muster_client::words::text::{visible_line, without_layout_controls};
 use muster_proto::transport::Role;
@@ -203,7 +203,9 @@ pub(crate) fn redirect(to: &str, cookie: Option<&str>) -> Response<Body> {
     let mut response = whole("text/plain", String::new());
     *response.status_mut() = StatusCode::SEE_OTHER;
     let headers = [(header::LOCATION, Some(to)), (header::SET_COOKIE, cookie)];
-    let headers = headers.into_iter().filter_map(|(name, value)| Some((name, value?.parse().ok()?)));
+    let headers = headers
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, HeaderValue::from_bytes(value?.as_bytes()).ok()?)));
     response.headers_mut().extend(headers.map(|(name, value)| (Some(name), value)));
     response
 }
