@@ -83,7 +83,7 @@ fn client(layout: &Layout, address: SocketAddr, role: &str) -> Client {
 /// Runs a program of the build that this test belongs to; the fuzzer finds it on its `PATH`.
 fn command(layout: &Layout, program: &str, arguments: &str) {
     let own = env::current_exe().expect("Linux tells");
-    let built = own.ancestors().nth(2).map(|dir| dir.join(program)).filter(|path| path.exists());
+    let built = own.ancestors().skip(1).map(|dir| dir.join(program)).find(|path| path.is_file());
     let output = Command::new(built.as_deref().unwrap_or(Path::new(program)))
         .args(arguments.split(' '))
         .env("MUSTER_DIR", layout.dir())
