@@ -219,4 +219,11 @@ mod tests {
         let text = markup_text(&html! { p title="a\u{2066}" { "no\u{202e}sey <b>" } });
         assert_eq!(text, r#"<p title="a\u{2066}">no\u{202e}sey &lt;b&gt;</p>"#);
     }
+
+    #[test]
+    fn a_redirect_keeps_non_ascii_text() {
+        let response = redirect("/users/jürgen", Some("notice=geändert"));
+        assert_eq!(response.headers()[header::LOCATION].as_bytes(), "/users/jürgen".as_bytes());
+        assert_eq!(response.headers()[header::SET_COOKIE].as_bytes(), "notice=geändert".as_bytes());
+    }
 }
