@@ -134,10 +134,13 @@ fn code_cites_pages_that_exist() {
     nothing_found(&found);
 }
 
-/// The index also gives the book its chapters. The pages beside a listed `README.md` follow that one.
+/// The index also gives the book its chapters: the link that starts an item, and no other. The pages beside a listed
+/// `README.md` follow that one.
 #[test]
 fn the_index_links_to_every_page() {
-    let links = links(&read("docs/README.md"));
+    let index = read("docs/README.md");
+    let items = index.lines().filter(|line| line.starts_with("- ["));
+    let links: Vec<String> = items.filter_map(|item| links(item).into_iter().next()).collect();
     let mut missing = Vec::new();
     for source in sources("md") {
         let Some(page) = source.path.strip_prefix("docs/") else { continue };
