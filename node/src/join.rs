@@ -1,17 +1,18 @@
 //! The `join`, `leave` and `trust-master` subcommands, which run as short-lived processes beside the daemon.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
 use muster_core::names::NodeName;
 use muster_host::{Config, FileError, FormatError, make_private_dir, read_text, remove_file_durably};
 use muster_proto::{
     transport::{
-        ClientTls, DialError, Fingerprint, PkiError, PrivateKeyPem, connect_tls, connect_unix, csr_of,
-        describe, new_key_and_csr, unanswered,
+        ClientTls, DialCause, DialError, Fingerprint, PkiError, PrivateKeyPem, connect_tls, connect_unix,
+        csr_of, describe, new_key_and_csr, unanswered,
     },
     v1::{self, agent_service_client::AgentServiceClient, enrolment_service_client::EnrolmentServiceClient},
 };
 use tokio::time::timeout;
+use tonic::transport::Channel;
 
 use crate::{
     AgentError, CredentialError, Credentials, Enrolment, EnrolmentError, FactStore, Keys, MembershipError,
@@ -20,6 +21,8 @@ use crate::{
 
 /// The master, or this host's daemon, answers within this.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+/// The connections that `join` tries while each of them times out.
+const DIAL_ATTEMPTS: u32 = 4;
 
 /// An error requesting to join a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -89,7 +92,7 @@ pub async fn join(config: &Config, token: &Token, runs_guests: bool) -> Result<E
         false => (None, None),
     };
     let tls = ClientTls::enrolment(token.ca_digest);
-    let channel = connect_tls(token.master, &tls).await?;
+    let channel = dial_master(token.master, &tls).await?;
     let request = v1::EnrolRequest {
         token: token.secret().to_owned(),
         name: config.name.to_string(),
@@ -119,6 +122,17 @@ pub async fn join(config: &Config, token: &Token, runs_guests: bool) -> Result<E
     enrolment.save(&path)?;
     remove_file_durably(&asking)?;
     Ok(enrolment)
+}
+
+/// Connects to the master, and tries again if it is too busy for a handshake. That is safe, since the token has not been sent.
+async fn dial_master(master: SocketAddr, tls: &ClientTls) -> Result<Channel, DialError> {
+    for _ in 1..DIAL_ATTEMPTS {
+        match connect_tls(master, tls).await {
+            Err(DialError { cause: DialCause::Limit { .. }, .. }) => {}
+            result => return result,
+        }
+    }
+    connect_tls(master, tls).await
 }
 
 /// An error changing this host's membership.
@@ -210,4 +224,28 @@ pub async fn trust_master(config: &Config, key: Fingerprint) -> Result<NodeName,
     let _lock = NodeLock::acquire(config)?;
     Memberships::open_upgraded(config.node_dir().join("node.json"))?.trust(key)?;
     Ok(member.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_master_is_dialled_again_after_a_timeout_and_after_no_other_error() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (address, tls) = (listener.local_addr().unwrap(), ClientTls::enrolment(Fingerprint::of(b"a CA")));
+        let master = async {
+            let _unanswered = listener.accept().await.unwrap();
+            drop(listener.accept().await.unwrap());
+            // A third connection would time out.
+            std::future::pending::<()>().await;
+        };
+        let error = tokio::select! {
+            result = dial_master(address, &tls) => result.unwrap_err(),
+            () = master => unreachable!(),
+        };
+        assert!(!matches!(error.cause, DialCause::Limit { .. }), "{error}");
+    }
 }
