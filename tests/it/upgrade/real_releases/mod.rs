@@ -123,10 +123,11 @@ fn migrates_and_has_lost_nothing(cluster: &Cluster, boot: &str) {
 fn upgrade_host(cluster: &Cluster, node: u32, still_old: &str) {
     upgrade(cluster, &format!("node{node}"));
     upgrade(cluster, &master_daemon(node));
-    keeps_writing(cluster, 1);
     wait_for("a change is committed", || {
         cluster.gnt_at(node, &format!("cluster add-tags after{node}")).status.success()
     });
+    // This asks the master, so it must follow the election.
+    keeps_writing(cluster, 1);
     let warning = format!("still need the upgrade to Muster {VERSION}: {still_old}\n");
     wait_for("the old hosts are named", || {
         let listed = cluster.gnt_at(node, "node list --live");
