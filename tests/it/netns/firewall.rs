@@ -27,10 +27,12 @@ const MAC: &str = "aa:00:00:00:00:77";
 const RULES: [&str; 2] = ["in tcp/22 from 10.64.1.1", "out tcp/80 to 10.64.1.1"];
 /// More than a window without a scale.
 const BULK_BYTES: usize = 1 << 20;
+/// A boot or a migration takes minutes if the host is emulated.
+const EMULATED_LIMIT: Duration = Duration::from_secs(480);
 
-/// Waits for the first boot on a node, which takes minutes if the host is emulated.
+/// Waits for the first boot on a node.
 pub(super) fn booted(cluster: &Cluster, node: u32) {
-    wait_until(Duration::from_secs(480), || {
+    wait_until(EMULATED_LIMIT, || {
         std::thread::sleep(Duration::from_secs(1));
         guests::boots(cluster, node, "web1") > 0
     });
@@ -136,7 +138,8 @@ impl Site {
         for host in [3, 2] {
             let name = format!("moved{host}");
             self.speak_after(&mut shells, &name, || {
-                cluster.ok(&format!("instance migrate -f -n node{host} web1"));
+                let migration = cluster.begin(&format!("instance migrate -f -n node{host} web1"));
+                migration.finish_within(EMULATED_LIMIT).exits(0);
                 self.route_to(host);
             });
             for shell in &mut shells {
