@@ -36,7 +36,8 @@ async fn member() -> Option<Daemon> {
         if let Some(place) = std::env::var_os("MUSTER_NOT_RUN") {
             assert_ne!(place, "fail", "{NOT_RUN}");
             let mut file = OpenOptions::new().create(true).append(true).open(place).unwrap();
-            writeln!(file, "{NOT_RUN}").unwrap();
+            // One write, because other tests append at the same time.
+            file.write_all(format!("{NOT_RUN}\n").as_bytes()).unwrap();
         }
         return None;
     }

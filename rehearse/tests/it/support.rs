@@ -35,7 +35,8 @@ pub(crate) fn rights() -> Vec<Privileges> {
     if let Some(place) = std::env::var_os("MUSTER_NOT_RUN") {
         assert_ne!(place, "fail", "{NOT_RUN}");
         let mut file = fs::OpenOptions::new().create(true).append(true).open(place).unwrap();
-        writeln!(file, "{NOT_RUN}").unwrap();
+        // One write, because other tests append at the same time.
+        file.write_all(format!("{NOT_RUN}\n").as_bytes()).unwrap();
     }
     vec![Privileges::User]
 }
