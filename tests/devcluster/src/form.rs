@@ -11,26 +11,35 @@ use crate::{process, start};
 /// The nodes that may be ready and wait for their `gnt node add`.
 const READY_AHEAD_MAX: usize = 4;
 
-/// Initialises the cluster, and starts and adds all other nodes. One thread prepares the next nodes while one is added.
+/// Initialises the cluster, and starts and adds all other nodes.
+///
+/// One thread prepares the next nodes while one is added. With a single CPU that gains nothing, and on an emulated one it makes
+/// the TLS handshakes of both miss their limit.
 pub(super) fn cluster(layout: &Layout, record: &Record, hypervisor: &str) -> Result<(), DevclusterError> {
     start::all(layout, &[Daemon::Node(1), Daemon::Master(1)])?;
     gnt(layout, &["cluster", "init", "--hypervisor", hypervisor, "dev"])?;
+    if std::thread::available_parallelism().is_ok_and(|cpus| cpus.get() == 1) {
+        return (2..=record.nodes)
+            .try_for_each(|number| add(layout, record, prepare(layout, record, number)?));
+    }
     std::thread::scope(|scope| {
         let (sender, ready) = mpsc::sync_channel(READY_AHEAD_MAX);
         // It stops when the receiver has returned an error.
         scope.spawn(move || {
             (2..=record.nodes).all(|number| sender.send(prepare(layout, record, number)).is_ok())
         });
-        for number in ready {
-            let (name, is_candidate) =
-                number.map(|number| (format!("node{number}"), number <= record.masters))?;
-            gnt(layout, &["node", "add", &name])?;
-            if is_candidate {
-                gnt(layout, &["node", "modify", "--master-candidate", "yes", &name])?;
-            }
-        }
-        Ok(())
+        ready.into_iter().try_for_each(|number| add(layout, record, number?))
     })
+}
+
+/// Adds a pending node.
+fn add(layout: &Layout, record: &Record, number: u32) -> Result<(), DevclusterError> {
+    let name = format!("node{number}");
+    gnt(layout, &["node", "add", &name])?;
+    if number <= record.masters {
+        gnt(layout, &["node", "modify", "--master-candidate", "yes", &name])?;
+    }
+    Ok(())
 }
 
 /// Makes a node pending. Its daemon starts after the join, and so finds the request without having to poll for it.

@@ -57,6 +57,23 @@ fn the_quickstart_leaves_other_directories_alone() {
 }
 
 #[test]
+fn with_one_cpu_a_node_joins_only_when_the_previous_one_has_been_added() {
+    let pin = |command: Command| {
+        let mut pinned = Command::new("taskset");
+        pinned.args(["--cpu-list", &rustix::thread::sched_getcpu().to_string()]);
+        pinned.arg(command.get_program()).args(command.get_args());
+        pinned
+    };
+    let cluster = Cluster::made(&["--nodes", "4"], |_| {}, pin);
+    let log = fs::read_to_string(cluster.dir().join("master/log")).unwrap();
+    let place = |text: String| log.find(&text).unwrap_or_else(|| panic!("{text} is not in {log}"));
+    for node in 2..4 {
+        let next_joins = place(format!("requested to join node=node{}", node + 1));
+        assert!(place(format!("ADD_NODE(node{node}) ended")) < next_joins, "{log}");
+    }
+}
+
+#[test]
 fn verbs_act_on_one_daemon() {
     let cluster = Cluster::up(2);
     let status = |wanted: &str| {
