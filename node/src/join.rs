@@ -248,4 +248,14 @@ mod tests {
         };
         assert!(!matches!(error.cause, DialCause::Limit { .. }), "{error}");
     }
+
+    #[tokio::test]
+    async fn a_silent_master_is_dialled_four_times() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let (address, tls) = (listener.local_addr().unwrap(), ClientTls::enrolment(Fingerprint::of(b"a CA")));
+        let error = dial_master(address, &tls).await.unwrap_err();
+        assert!(matches!(error.cause, DialCause::Limit { .. }), "{error}");
+        listener.set_nonblocking(true).unwrap();
+        assert_eq!(listener.incoming().map_while(Result::ok).count(), 4);
+    }
 }
