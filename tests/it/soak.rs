@@ -1,11 +1,14 @@
-//! Runs the soak test in `tests/soak`: twice for two minutes, or for half an hour with `MUSTER_TEST_LONG`.
+//! Runs the soak test in `tests/soak`: for two minutes each, or for half an hour with `MUSTER_TEST_LONG`.
 
 use std::process::Command;
 
-use crate::harness::{
-    cluster::devcluster_program,
-    python::{python, tests_dir},
-    tools::not_run,
+use crate::{
+    harness::{
+        cluster::devcluster_program,
+        python::{python, tests_dir},
+        tools::not_run,
+    },
+    single_files,
 };
 
 /// Its first five rounds are of five different kinds.
@@ -17,7 +20,7 @@ fn can_create_hosts() -> bool {
     bridge.is_ok_and(|output| output.status.success())
 }
 
-fn loses_no_data(seed: u64) {
+fn loses_no_data(seed: u64, options: &[&str]) {
     if !can_create_hosts() {
         return not_run("the soak test: this needs root, `ip`, network namespaces and bridges");
     }
@@ -27,6 +30,7 @@ fn loses_no_data(seed: u64) {
         .arg(tests_dir().join("soak"))
         .args(["--seed", &seed.to_string(), "--seconds", seconds, "--programs"])
         .arg(devcluster_program().parent().unwrap())
+        .args(options)
         .status()
         .unwrap();
     assert!(status.success(), "the soak test has failed ({status}); its output names the event log");
@@ -37,11 +41,19 @@ mod labs {
 
     #[test]
     fn concurrent_jobs_and_faults_lose_no_data() {
-        loses_no_data(FIXED_SEED);
+        loses_no_data(FIXED_SEED, &[]);
     }
 
     #[test]
     fn the_seed_of_the_commit_loses_no_data() {
-        loses_no_data(100 + crate::seeds::of_commit());
+        loses_no_data(100 + crate::seeds::of_commit(), &[]);
+    }
+
+    #[test]
+    fn single_files_are_exact_or_refused() {
+        if single_files::has_guestfs() {
+            let variables = single_files::variables();
+            loses_no_data(FIXED_SEED, &["--only", "single_files", "--guestfs", variables.to_str().unwrap()]);
+        }
     }
 }

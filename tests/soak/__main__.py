@@ -38,9 +38,16 @@ def parse_options():
     add("--seed", type=int, default=1, help="the first seed; even ones have three masters and automatic recovery")
     add("--only", type=names, default=set(), metavar="NAMES", help="use no others from the tables of these names")
     add("--skip", type=names, default=set(), metavar="NAMES", help="do not use these")
+    add("--guestfs", type=Path, metavar="FILE", help="read single files too, with the variables for libguestfs in FILE")
     add("--keep-going", action="store_true", help="after a finding, continue with a new cluster and the next seed")
     add("--verbose", action="store_true", help="print the event log")
     options = parser.parse_args()
+    if options.guestfs:
+        os.environ.update(line.split("=", 1) for line in options.guestfs.read_text().splitlines())
+    elif "single_files" in options.only:
+        parser.error("the round single_files needs --guestfs")
+    else:
+        options.skip.add("single_files")
     for table in TABLES:
         table.restrict(options.only, options.skip)
     if not ROUNDS:

@@ -12,6 +12,7 @@ import repair
 from cluster import FALLIBLE
 from deck import Table
 from report import Finding, eventually
+from shelf import Shelf
 
 ROUNDS = Table("rounds")
 
@@ -152,6 +153,20 @@ async def burnin(soak):
     if job and "wrong data" in str((await soak.jobs.wait(job))["error"]):
         raise Finding(f"the burn-in of job {job} has found wrong data")
     await repair.complete(soak, repair.repair_nodes, leftovers)
+
+
+@ROUNDS.entry(1)
+async def single_files(soak):
+    """A file is read from a backup among other jobs. A fault may fail that, but never with wrong or missing data."""
+    shelf = await Shelf.fill(soak)
+    async with workload(soak):
+        await shelf.read_past_a_failure()
+        async with asyncio.TaskGroup() as tasks:
+            storm = tasks.create_task(strike(soak, 3))
+            for source in shelf.sources:
+                tasks.create_task(shelf.read_until(source, storm.done))
+    await repair.complete(soak, repair.repair_nodes, shelf.failures)
+    await shelf.clear()
 
 
 @ROUNDS.entry(1)

@@ -26,12 +26,17 @@ fn fixtures() -> PathBuf {
     tests_dir().join(".cache/guestfs")
 }
 
-/// Restarts a node's daemon with further settings, and with the variables that give libguestfs a kernel.
+/// Returns the file with the variables that give libguestfs a kernel.
+pub(crate) fn variables() -> PathBuf {
+    fixtures().join("env")
+}
+
+/// Restarts a node's daemon with further settings, and with those variables.
 pub(crate) fn restart_reader(cluster: &Cluster, node: u32, settings: &str, appliance: Option<&Path>) {
     let (file, name) = (cluster.node_dir(node).join("noded.toml"), format!("node{node}"));
     fs::write(&file, format!("{settings}\n{}", fs::read_to_string(&file).unwrap())).unwrap();
     cluster.devcluster(&["kill", &name]).exits(0);
-    let (mut command, variables) = (cluster.devcluster_command(&["start", &name]), fixtures().join("env"));
+    let (mut command, variables) = (cluster.devcluster_command(&["start", &name]), variables());
     command
         .envs(fs::read_to_string(variables).unwrap_or_default().lines().filter_map(|it| it.split_once('=')));
     command.envs(appliance.map(|path| ("LIBGUESTFS_PATH", path)));
