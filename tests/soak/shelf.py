@@ -98,5 +98,7 @@ class Shelf:
         outcome = f"get-file has given {len(got)} bytes, and exited with {process.returncode}: {error.decode()!r}"
         soak.report.log(outcome)
         soak.report.count("single files", "cut short" if process.returncode else "outran the failure")
-        if not got or not self.data.startswith(got) or (got == self.data) != (process.returncode == 0):
+        if not self.data.startswith(got):
+            raise Finding(f"wrong bytes: {outcome}")
+        if not got or (got == self.data) != (process.returncode == 0):
             raise Finding(outcome)
