@@ -1,6 +1,6 @@
 namespace: muster
 name: cluster
-version: 0.4.0
+version: 0.5.0
 description: Inventory and modules for Muster clusters
 readme: README.md
 authors: [The Muster authors]

@@ -17,9 +17,8 @@ use rustls::{
 };
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-#[expect(deprecated, reason = "ring has no post-quantum key exchange; Cargo.toml says why it is used")]
 fn provider() -> CryptoProvider {
-    crypto::ring::default_provider()
+    crypto::aws_lc_rs::default_provider()
 }
 
 /// The certificates that vouch for a server.
@@ -69,7 +68,7 @@ impl Trust {
     pub(crate) fn into_config(self) -> ClientConfig {
         ClientConfig::builder_with_provider(Arc::new(provider()))
             .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions")
+            .expect("the provider supports the default versions")
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(self))
             .with_no_client_auth()

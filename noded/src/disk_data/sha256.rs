@@ -1,8 +1,8 @@
-//! SHA-256 for disk data. On a CPU without SHA extensions, `ring` is about twice as fast as `sha2`.
+//! SHA-256 for disk data. On a CPU without SHA extensions, AWS-LC is about twice as fast as `sha2`.
 
 use std::fmt;
 
-use ring::digest::{Context, SHA256};
+use aws_lc_rs::digest::{Context, SHA256};
 
 #[derive(Clone)]
 pub(crate) struct Sha256(Context);

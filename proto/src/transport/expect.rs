@@ -129,7 +129,7 @@ impl ClientTls {
         let verifier = ServerVerifier { roots, expect: self.expect.clone() };
         let builder = ClientConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&[&TLS13])
-            .expect("ring's suites include TLS 1.3")
+            .expect("the provider's suites include TLS 1.3")
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
         let mut config = match material.as_deref() {

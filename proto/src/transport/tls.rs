@@ -31,10 +31,9 @@ use super::{
 pub(crate) const ALPN: &[u8] = b"h2";
 
 /// The one cryptography provider. Never taken from the process default, which another library could set.
-#[expect(deprecated, reason = "ring has no post-quantum key exchange; Cargo.toml says why it is used")]
 pub fn crypto_provider() -> Arc<CryptoProvider> {
     static PROVIDER: LazyLock<Arc<CryptoProvider>> =
-        LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
+        LazyLock::new(|| Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
     PROVIDER.clone()
 }
 
@@ -179,7 +178,7 @@ impl Material {
 fn server_config(key: &Arc<CertifiedKey>) -> ServerConfig {
     let mut config = ServerConfig::builder_with_provider(crypto_provider())
         .with_protocol_versions(&[&TLS13])
-        .expect("ring's suites include TLS 1.3")
+        .expect("the provider's suites include TLS 1.3")
         .with_client_cert_verifier(Arc::new(AnyMember))
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(key.clone())));
     config.alpn_protocols = vec![ALPN.to_vec()];
