@@ -3,10 +3,9 @@
 use muster_core::backup_state::State;
 use muster_proto::v1::ExportInfo;
 
-/// Returns a key that sorts the backups of an instance from the oldest. A master before 0.4.0 reports only their times.
+/// Returns a key that sorts the backups of an instance from the oldest.
 pub fn age(export: &ExportInfo) -> (u64, Option<u32>) {
-    let sequence = if export.sequence == 0 { export.created_ms } else { export.sequence };
-    (sequence, export.generation.as_ref().map(|it| it.number))
+    (export.sequence, export.generation.as_ref().map(|it| it.number))
 }
 
 /// Whether a restore would consider a backup without being told to.

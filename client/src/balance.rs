@@ -1,14 +1,6 @@
 //! The steps of a balancing plan, for programs that run them one by one. `ClusterBalance` runs a whole plan.
 
-use muster_proto::v1::{BalancePlan, BalanceStep, DisksReplace, InstanceMigrate, operation::Operation};
-
-/// Checks a plan that was requested with `weigh_load`.
-///
-/// # Errors
-/// If the master does not know that option, and so has ignored it.
-pub fn ensure_load_weighed(plan: &BalancePlan) -> Result<(), &'static str> {
-    plan.peak_load.map(drop).ok_or("cannot weigh measured load: the master is too old; upgrade it first")
-}
+use muster_proto::v1::{BalanceStep, DisksReplace, InstanceMigrate, operation::Operation};
 
 /// Whether a step changes the primary node. Any other step replaces the secondary.
 pub fn is_migration(step: &BalanceStep) -> bool {
@@ -41,11 +33,6 @@ mod tests {
     use muster_proto::{convert::operation::operation_from_wire, v1};
 
     use super::*;
-
-    #[test]
-    fn a_plan_without_a_peak_load_is_from_an_old_master() {
-        assert!(ensure_load_weighed(&BalancePlan::default()).unwrap_err().contains("too old"));
-    }
 
     #[test]
     fn a_step_is_the_job_that_the_master_would_run() {

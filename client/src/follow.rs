@@ -13,7 +13,6 @@ use crate::{
     Error,
     callback::parent_job,
     connection::{Master, answer},
-    old_master,
 };
 
 /// How long a master may be away in one go: long enough for its restart.
@@ -78,8 +77,8 @@ pub async fn submit(
     }
     let mut away = Away::default();
     loop {
-        match submit_once(master, &request).await {
-            Ok(job) => return Ok(job),
+        match answer(master.operations().submit(request.clone())).await {
+            Ok(submitted) => return Ok(submitted.job_id),
             Err(status) if !is_away(master, &status) && !away.goes_on(&status) => return Err(status.into()),
             Err(status) => {
                 if away.pause().await == Patience::Ended {
@@ -92,12 +91,6 @@ pub async fn submit(
             }
         }
     }
-}
-
-/// Submits a request, unless the master would skip some of its fields. Only a request with such fields costs another call.
-async fn submit_once(master: &Master, request: &SubmitRequest) -> Result<u64, Status> {
-    let request = old_master::adapted(master, request.clone()).await?;
-    Ok(answer(master.operations().submit(request)).await?.job_id)
 }
 
 /// The master may have died between taking a job and saying so.

@@ -22,12 +22,7 @@ pub async fn jobs(master: &Master, wanted: ListJobsRequest) -> Result<Vec<Job>, 
             async move { master.jobs().list_jobs(request).await }
         };
         let response = ask(master, list).await?;
-        // An older master does not filter.
-        let matching = response.jobs.into_iter().filter(|job| {
-            (request.ids.is_empty() || request.ids.contains(&job.id))
-                && (request.statuses.is_empty() || request.statuses.contains(&job.status))
-        });
-        jobs.extend(matching.map(|job| (job.id, job)));
+        jobs.extend(response.jobs.into_iter().map(|job| (job.id, job)));
         match response.next_page {
             Some(page) => request.page = Some(page),
             None => return Ok(jobs.into_values().collect()),
@@ -47,12 +42,7 @@ pub async fn exports(master: &Master, wanted: ListExportsRequest) -> Result<Vec<
             async move { master.queries().list_exports(request).await }
         };
         let response = ask(master, list).await?;
-        // An older master does not filter.
-        exports.extend(response.exports.into_iter().filter(|it| {
-            let is_named = |name: &String| it.instance == *name || it.owner.as_ref() == Some(name);
-            (!request.removed || (it.owner_uuid.is_some() && it.owner.is_none()))
-                && request.instance.as_ref().is_none_or(is_named)
-        }));
+        exports.extend(response.exports);
         request.page = response.next_page;
         if request.page.is_none() {
             return Ok(exports);

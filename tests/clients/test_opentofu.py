@@ -427,26 +427,6 @@ def test_an_ignored_map_is_still_refreshed_after_its_deletion(tofu, cluster):
     assert not described(cluster).get("hv_params")
 
 
-def test_an_older_master_gets_no_edit_that_it_would_misread(tofu, cluster):
-    def as_older_master(method, response):
-        if method != "PlanChange":
-            return response
-        plan = muster.v1.ChangePlan.FromString(response)
-        plan.submit.operation.instance_apply.ClearField("expected_changes")
-        return plan.SerializeToString()
-
-    nics = [{"link": "br0", "vlan": "10"}, {"link": "br1"}]
-    tofu.guest(nics=nics)
-    tofu(APPLY)
-    with Relay(cluster, as_older_master) as relay:
-        tofu.env["MUSTER_SOCKET"] = relay.socket
-        for edited in (nics[1:], [{"link": "br0"}, nics[1]]):
-            tofu.guest(nics=edited)
-            assert "upgrade it first" in tofu("plan", exits=1)
-        tofu.guest(nics=[*nics, {"link": "br2"}], disks=[{"size": "20M"}])
-        tofu("plan")
-
-
 def test_create_before_destroy_under_one_name_keeps_the_old_object(tofu, cluster):
     lifecycle = {"create_before_destroy": True}
     image = {"name": "base", "source": "base.raw", "lifecycle": lifecycle}

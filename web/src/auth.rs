@@ -54,8 +54,6 @@ pub(crate) struct User {
 
 impl User {
     /// Returns a connection that acts for this user, and the master's description of a secret's owner.
-    ///
-    /// A secret is never used without that description: a master of 0.2.0 ignores it, and would grant this daemon's role.
     pub(crate) async fn connect(
         &self,
         gateway: &Master,
@@ -70,13 +68,8 @@ impl User {
                 let master = gateway.with_token(secret);
                 let asked =
                     ask(&master, async |master| master.access().get_caller(GetCallerRequest {}).await);
-                match Box::pin(asked).await {
-                    Err(status) if status.code() == Code::Unimplemented => Err(Refusal::new(
-                        StatusCode::UNAUTHORIZED,
-                        "the master is too old for tokens and cluster users: upgrade it",
-                    )),
-                    caller => Ok((master, Some(caller?))),
-                }
+                let caller = Box::pin(asked).await?;
+                Ok((master, Some(caller)))
             }
         }
     }
@@ -205,12 +198,7 @@ impl Authenticator {
         let silent = |_| Status::deadline_exceeded("the master does not answer");
         match timeout(LOGIN_TIMEOUT, self.prove(from, Proof::Password(proof))).await.map_err(silent)? {
             // The same words as for the users file, so that they do not tell where a name exists.
-            Err(status)
-                if matches!(
-                    status.code(),
-                    Code::Unauthenticated | Code::Unimplemented | Code::InvalidArgument
-                ) =>
-            {
+            Err(status) if matches!(status.code(), Code::Unauthenticated | Code::InvalidArgument) => {
                 Err(wrong_password())
             }
             answer => Ok(answer?),

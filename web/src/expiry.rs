@@ -49,7 +49,7 @@ async fn send(master: &Master, server: &str, dates: CertificateDates) -> Duratio
     };
     let Err(status) = ask(master, call).await else { return PERIOD };
     tracing::debug!(error = status.message(), "cannot report the server certificate");
-    if matches!(status.code(), Code::PermissionDenied | Code::Unauthenticated | Code::Unimplemented) {
+    if matches!(status.code(), Code::PermissionDenied | Code::Unauthenticated) {
         REFUSED_PAUSE
     } else {
         PERIOD

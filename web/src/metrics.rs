@@ -3,7 +3,7 @@
 mod backups;
 mod guests;
 mod load;
-pub(crate) mod offsite;
+mod offsite;
 mod problems;
 mod recovery;
 mod tasks;

@@ -22,7 +22,6 @@ use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, timeout, timeout_at},
 };
-use tonic::Code;
 
 use crate::{
     answer::{Body, JSON, METRICS, Refusal, cut, refused, whole},
@@ -206,17 +205,13 @@ impl Site {
         let list = |master: Master| async move {
             master.access().list_projects(ListProjectsRequest::default()).await
         };
-        match ask(&self.auth.gateway, list).await {
-            Ok(listed) if listed.projects.len() > 1 => Err(Refusal::new(
+        if ask(&self.auth.gateway, list).await?.projects.len() > 1 {
+            return Err(Refusal::new(
                 StatusCode::UNAUTHORIZED,
                 "username and password are required: open_reads does not apply to a cluster with projects",
-            )),
-            // An older master does not know the method. Release 0.1.0 calls that a lack of permission.
-            Err(status) if !matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
-                Err(status.into())
-            }
-            Ok(_) | Err(_) => Ok(()),
+            ));
         }
+        Ok(())
     }
 }
 

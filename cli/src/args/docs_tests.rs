@@ -124,7 +124,10 @@ fn check(words: &[String], is_complete: bool) -> Result<(), String> {
 /// Returns the number of commands on a page, and the errors in them.
 fn check_page(text: &str) -> (usize, Vec<String>) {
     let (mut lines, mut is_in_block) = (Vec::new(), false);
-    for event in Parser::new_ext(text, Options::ENABLE_TABLES) {
+    // The changelog names commands that no longer parse.
+    let text =
+        String::from_iter(text.split_inclusive("\n#").filter(|section| !section.starts_with("## Removed\n")));
+    for event in Parser::new_ext(&text, Options::ENABLE_TABLES) {
         if let Event::Start(Tag::CodeBlock(_)) | Event::End(TagEnd::CodeBlock) = event {
             is_in_block = !is_in_block;
         } else if let Event::Code(line) = event {

@@ -4,7 +4,10 @@
 
 use std::{ffi::OsString, path::Path};
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{
+    Arg,
+    error::{ContextKind, ContextValue, ErrorKind},
+};
 
 use super::hint_table::{COMMON, HINTS, Hint, MISSING, SYNONYMS};
 
@@ -28,6 +31,7 @@ pub(super) fn explained(mut error: clap::Error, argv: &[OsString]) -> clap::Erro
     hints.extend(missing);
     hints.extend(common_hint(&error));
     hints.extend(synonym_hint(&error, argv));
+    hints.extend(ambiguity_hint(&error, argv));
     for kind in [ContextKind::SuggestedSubcommand, ContextKind::SuggestedArg] {
         let guesses = match error.remove(kind) {
             Some(ContextValue::String(guess)) => vec![guess],
@@ -70,6 +74,32 @@ fn synonym_hint(error: &clap::Error, argv: &[OsString]) -> Option<String> {
     let command = meant.filter(|name| !is_group(name)).find_map(|name| parent.find_subcommand(name))?;
     let words = Vec::from_iter(path.iter().chain([&command]).map(|it| it.get_name()));
     Some(format!("use `{}`", words.join(" ")))
+}
+
+/// Names the flags that start with an ambiguous prefix, which clap reports like any unknown flag.
+fn ambiguity_hint(error: &clap::Error, argv: &[OsString]) -> Option<String> {
+    if error.kind() != ErrorKind::UnknownArgument {
+        return None;
+    }
+    let typed = error.get(ContextKind::InvalidArg)?.to_string();
+    let prefix = typed.strip_prefix("--")?;
+    let mut program = super::program(argv);
+    // Only a built command has the global flags and `--help` in each verb.
+    program.build();
+    let mut command = &program;
+    for word in argv.iter().skip(1).take_while(|word| **word != *typed) {
+        command = command.find_subcommand(word).unwrap_or(command);
+    }
+    let matching_name = |flag: &Arg| {
+        let mut names = flag.get_long().into_iter().chain(flag.get_all_aliases().unwrap_or_default());
+        names.find(|name| name.starts_with(prefix)).map(|name| format!("--{name}"))
+    };
+    let mut candidates = Vec::from_iter(command.get_arguments().filter_map(matching_name));
+    if candidates.len() < 2 {
+        return None;
+    }
+    candidates.sort();
+    Some(format!("'{typed}' is ambiguous; write one of {}", candidates.join(", ")))
 }
 
 /// Returns the hints for missing flags that Ganeti does not require.
@@ -151,7 +181,7 @@ fn hints(words: &[&str], unknown_verb: Option<&ContextValue>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::super::tests::{refused, words};
-    use super::{super::parse, HINTS};
+    use super::{super::parse, Arg, HINTS};
 
     /// A command line is taken, or shows the help that it asks for.
     fn is_understood(line: &str) -> bool {
@@ -191,10 +221,36 @@ mod tests {
             {
                 let verb =
                     command.split(' ').fold(&gnt, |parent, name| parent.find_subcommand(name).unwrap());
-                let mut known = verb.get_arguments().filter_map(clap::Arg::get_long);
+                let mut known = verb.get_arguments().filter_map(Arg::get_long);
                 assert_eq!(known.find(|long| long.starts_with(flag)), None, "{command} --{flag}");
             }
         }
+    }
+
+    #[test]
+    fn a_unique_prefix_stands_for_its_flag() {
+        let parsed = |line| format!("{:?}", parse(words(line)).unwrap());
+        assert_eq!(
+            parsed("gnt-instance stop --prio low web1"),
+            parsed("gnt-instance stop --priority low web1")
+        );
+    }
+
+    #[test]
+    fn an_ambiguous_prefix_is_refused_with_its_candidates() {
+        for line in [
+            "gnt-instance stop --pri low web1",
+            "gnt instance shutdown --pri=low web1",
+            "gnt --master a:1 instance stop web1 --pri low",
+        ] {
+            let text = refused(line);
+            assert!(
+                text.contains("'--pri' is ambiguous; write one of --pri-node-tags, --primary, "),
+                "{line}: {text}"
+            );
+            assert!(text.contains("--priority") && !text.contains("similar"), "{line}: {text}");
+        }
+        assert!(!refused("gnt-instance stop --prix low web1").contains("ambiguous"));
     }
 
     #[test]

@@ -3,7 +3,6 @@
 //! A new verb is a variant in its group's file here and an arm in the group's file in `commands`; the compiler enforces
 //! the second. `gnt GROUP VERB` and a link named `gnt-GROUP` lead to the same types.
 
-mod abbreviations;
 mod amounts;
 mod any_case;
 pub(crate) mod audit;
@@ -281,10 +280,7 @@ pub(crate) fn parse(argv: Vec<OsString>) -> Result<CommandLine, clap::Error> {
     if let Some(line) = parse_in_group(&argv) {
         return Ok(line);
     }
-    let rewritten = |error: &clap::Error| {
-        as_help_flag(error, &argv).or_else(|| abbreviations::spelled_out(&program(&argv), error, &argv))
-    };
-    parse_utf8(&argv).or_else(|error| match rewritten(&error) {
+    parse_utf8(&argv).or_else(|error| match as_help_flag(&error, &argv) {
         None if error.kind() == ErrorKind::DisplayHelp => {
             Err(short_help::of(program(&argv), &argv).unwrap_or(error))
         }

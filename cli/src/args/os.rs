@@ -93,8 +93,6 @@ pub(crate) struct ImageOwner {
 pub(crate) struct ImageChecks {
     /// Refuse the file unless it has this SHA-256 digest
     #[arg(long, value_name = "HEX", value_parser = |text: &str| digest(Algorithm::Sha256, text))]
-    // Before --sha512, this was an abbreviation.
-    #[arg(alias = "sha")]
     pub(crate) sha256: Option<Digest>,
     /// Refuse the file unless it has this SHA-512 digest
     #[arg(long, value_name = "HEX", value_parser = |text: &str| digest(Algorithm::Sha512, text))]

@@ -331,9 +331,3 @@ fn the_guide_makes_all_links() {
     links.sort_unstable();
     assert_eq!(groups.collect::<Vec<_>>(), links);
 }
-
-#[test]
-fn sha_still_abbreviates_sha256() {
-    let line = parse(words(&format!("gnt-os add --sha {} debian13 disk.raw", "ab".repeat(32)))).unwrap();
-    assert!(format!("{line:?}").contains("sha512: None"), "{line:?}");
-}

@@ -31,9 +31,8 @@ pub(super) async fn run(connection: &ConnectionFlags, flags: BurninFlags) -> Res
     if burnin.cleanup_only || flags.submit || flags.dry_run {
         return operation::run(&master, burnin, flags).await;
     }
-    let workflow = Workflow::start(&master, burnin.into(), &[], flags).await?;
-    let parent =
-        workflow.parent.ok_or_else(|| Failure::Refused("the master knows no burn-ins".to_owned()))?;
+    let workflow = Workflow::start(&master, burnin.into(), flags).await?;
+    let parent = workflow.parent;
     let mut results = Results::default();
     for id in workflow.ids.iter().filter(|id| **id != parent) {
         let job = tokio::select! {

@@ -79,8 +79,8 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: ClusterVerb) -> Resu
         }
         ClusterVerb::ClientCert(verb) => client_cert::run(connection, verb).await,
         ClusterVerb::Oidc(verb) => oidc::run(connection, verb).await,
-        ClusterVerb::Health(verb) => health::run(&health::connect(connection).await?, verb).await,
-        ClusterVerb::Notify(verb) => notify::run(&health::connect(connection).await?, verb).await,
+        ClusterVerb::Health(verb) => health::run(&Master::connect(connection).await?, verb).await,
+        ClusterVerb::Notify(verb) => notify::run(&Master::connect(connection).await?, verb).await,
         ClusterVerb::Audit(flags) => audit::run(connection, *flags).await,
         ClusterVerb::Command(flags) => {
             node_command::command(&Master::connect(connection).await?, flags).await

@@ -1,6 +1,6 @@
 //! Implementation of `gnt-firewall`.
 
-use muster_client::{Master, answer, require_release};
+use muster_client::{Master, answer};
 use muster_core::{
     names::SecurityGroupName,
     ops::{SecurityGroupAdd, SecurityGroupModify, SecurityGroupRemove},
@@ -37,7 +37,8 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: FirewallVerb) -> Res
         }
         FirewallVerb::Explain { source, destination, service, json } => {
             let request = ExplainConnectionRequest { source, destination, service: service.to_string() };
-            let verdict = answer(connect(connection).await?.firewall().explain_connection(request)).await?;
+            let verdict =
+                answer(Master::connect(connection).await?.firewall().explain_connection(request)).await?;
             warn(&verdict.warnings);
             match json.json {
                 true => print_json(&render::verdict_json(&verdict))?,
@@ -47,12 +48,6 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: FirewallVerb) -> Res
         }
         FirewallVerb::Operation(verb) => operation::carry_out(connection, batch(verb)).await,
     }
-}
-
-async fn connect(connection: &ConnectionFlags) -> Result<Master, Failure> {
-    let master = Master::connect(connection).await?;
-    require_release(&master, "0.4.0", &["security groups"]).await?;
-    Ok(master)
 }
 
 fn warn(warnings: &[String]) {
@@ -67,7 +62,7 @@ async fn fetch(
     connection: &ConnectionFlags,
     request: ListSecurityGroupsRequest,
 ) -> Result<Vec<SecurityGroupInfo>, Failure> {
-    let listed = answer(connect(connection).await?.firewall().list_security_groups(request)).await?;
+    let listed = answer(Master::connect(connection).await?.firewall().list_security_groups(request)).await?;
     warn(&listed.warnings);
     Ok(listed.groups)
 }

@@ -185,11 +185,11 @@ fn nic_changes(given: &InstanceChanges) -> Result<Vec<DeviceChange<NicSettings>>
     Ok(changes)
 }
 
-/// Chooses when a running guest gets the changes of its devices. Where the choice has no effect it is the default, which a
-/// master of release 0.1.0 accepts.
+/// Chooses when a running guest gets the changes of its devices. The flags concern disks, NICs, memory and vCPUs: a
+/// command that changes none of these has the default, so that it still changes a disc at once.
 fn hotplug(given: &InstanceChanges, resizes: bool) -> Hotplug {
     let has_devices = resizes || !given.disks.is_empty() || !given.nics.is_empty();
-    // Scripts rely on these waiting for the next start, as they did in release 0.1.0.
+    // What -i and --network change waits for the next start, unless a flag asks for hotplug.
     let has_shorthand = first_nic(&given.parameters) != NicSettings::default();
     let changes_nic = given.nics.iter().any(|change| matches!(change, DeviceChange::Modify { .. }));
     let applies_nic_change = if has_shorthand { given.hotplug_if_possible } else { changes_nic };

@@ -1,6 +1,6 @@
 //! Implementation of `gnt-cluster status`, `silence` and `events`.
 
-use muster_client::{Master, answer, require_release, watch_events};
+use muster_client::{Master, answer, watch_events};
 use muster_core::text::visible_line;
 use muster_proto::v1::{
     AddSilenceRequest, Event, EventBatch, GetStatusRequest, RemoveSilenceRequest, WatchEventsRequest,
@@ -8,10 +8,7 @@ use muster_proto::v1::{
 use serde_json::json;
 
 use crate::{
-    args::{
-        ConnectionFlags,
-        health::{EventsFlags, HealthVerb, SilenceFlags, SilenceVerb},
-    },
+    args::health::{EventsFlags, HealthVerb, SilenceFlags, SilenceVerb},
     exit::Failure,
     output::{
         fields::{select, whole_object},
@@ -19,13 +16,6 @@ use crate::{
         note, print, print_json, terminal_safe_json,
     },
 };
-
-/// Connects to a master that keeps problems. An older one would answer that the caller lacks a role.
-pub(super) async fn connect(connection: &ConnectionFlags) -> Result<Master, Failure> {
-    let master = Master::connect(connection).await?;
-    require_release(&master, "0.3.0", &["this command"]).await?;
-    Ok(master)
-}
 
 pub(super) async fn run(master: &Master, verb: HealthVerb) -> Result<(), Failure> {
     let mut health = master.health();

@@ -1,6 +1,6 @@
 //! Dispatch of the `gnt-hooks` verbs, and the implementation of `list` and `explain`.
 
-use muster_client::{Master, answer, require_release};
+use muster_client::{Master, answer};
 use std::time::Duration;
 
 use muster_core::hooks::HooksVersion;
@@ -136,7 +136,6 @@ async fn explain(outer: &ConnectionFlags, flags: ExplainFlags) -> Result<(), Fai
     let (inner, mut asked) = asked(&flags.operation)?;
     let master = Master::connect(&inner.or(outer)).await?;
     let as_caller = flags.caller.caller().as_ref().map(Into::into);
-    require_release(&master, "0.3.0", as_caller.as_ref().map(|_| "--as").as_slice()).await?;
     asked.resolve(&master).await?;
     let mut explained = Vec::new();
     for operation in asked.operations {

@@ -42,7 +42,6 @@ mod node;
 mod node_command;
 mod notify;
 mod oidc;
-mod old_master;
 mod operation;
 mod os;
 mod ovf;

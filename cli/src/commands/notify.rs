@@ -1,6 +1,6 @@
 //! Implementation of `gnt-cluster notify`.
 
-use muster_client::{Master, answer, require_release};
+use muster_client::{Master, answer};
 use muster_proto::v1::{ListTargetsRequest, SetTargetRequest, TargetRequest};
 
 use super::flag_files;
@@ -33,7 +33,6 @@ pub(super) async fn run(master: &Master, verb: NotifyVerb) -> Result<(), Failure
             selection.render(&answer(targets.list_targets(ListTargetsRequest {})).await?.targets)?
         }
         NotifyVerb::Test { name, large } => {
-            require_release(master, "0.4.0", if large { &["--large"] } else { &[] }).await?;
             let name = answer(targets.test_target(TargetRequest { name, large })).await?.name;
             format!("Target {name} accepted a test message")
         }

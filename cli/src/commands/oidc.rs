@@ -1,6 +1,6 @@
 //! Implementation of `gnt-cluster oidc`.
 
-use muster_client::{Master, answer, require_release};
+use muster_client::{Master, answer};
 use muster_core::text::visible_line;
 use muster_proto::v1::{
     CheckOidcRequest, CheckOidcResponse, GetCallerRequest, OidcProvider, OidcSet, operation::Operation,
@@ -46,7 +46,6 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: OidcVerb) -> Result<
 
 async fn check(connection: &ConnectionFlags) -> Result<CheckOidcResponse, Failure> {
     let master = Master::connect(connection).await?;
-    require_release(&master, "0.4.0", &["gnt-cluster oidc test"]).await?;
     Ok(answer(master.access().check_oidc(CheckOidcRequest {})).await?)
 }
 

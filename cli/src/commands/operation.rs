@@ -6,7 +6,7 @@ use muster_client::{Master, answer, parent_job};
 use muster_core::{
     engine::{Dependency, Ending},
     names::{InstanceName, NodeName},
-    ops::{FollowUp, Op},
+    ops::Op,
 };
 use muster_proto::v1::{self, Job, Operation, SubmitRequest};
 use serde_json::json;
@@ -15,7 +15,6 @@ use super::{
     confirm::{confirm, confirm_unless, is_asked, is_interactive},
     deferred::Deferred,
     forecast::Forecast,
-    old_master,
     workflow::Workflow,
 };
 use crate::{
@@ -47,7 +46,7 @@ pub(super) struct OperationBatch {
     /// The source of further operations.
     deferred: Option<Deferred>,
     /// The operation that runs all others as its children.
-    workflow: Option<(Op, Vec<FollowUp>)>,
+    workflow: Option<Op>,
     /// The flag that confirms a selection of instances, unless it was given.
     missing_flag: Option<&'static str>,
 }
@@ -117,8 +116,7 @@ impl OperationBatch {
     pub(super) async fn resolve(&mut self, master: &Master) -> Result<Option<String>, Failure> {
         let Some(deferred) = self.deferred.take() else { return Ok(None) };
         let resolved = deferred.resolve(master).await?;
-        let children = resolved.operations.iter().cloned().map(FollowUp::new);
-        self.workflow = resolved.parent.map(|parent| (parent, children.collect()));
+        self.workflow = resolved.parent;
         self.operations.extend(resolved.operations.into_iter().map(Operation::from));
         Ok(resolved.question)
     }
@@ -155,12 +153,11 @@ pub(super) async fn carry_out(
     if let Some((question, flag)) = asked.resolve(&master).await?.zip(asked.missing_flag) {
         confirm_unless(flag, &question, false, &asked.flags)?;
     }
-    if let Some((parent, jobs)) = asked.workflow {
-        let workflow = Workflow::start(&master, parent, &jobs, &asked.flags).await?;
-        report(&master, workflow.ids.clone(), jobs.len() > 1, None, &asked.flags).await?;
+    if let Some(parent) = asked.workflow {
+        let workflow = Workflow::start(&master, parent, &asked.flags).await?;
+        report(&master, workflow.ids.clone(), asked.operations.len() > 1, None, &asked.flags).await?;
         return workflow.finish(&master, &asked.flags).await;
     }
-    old_master::fill_defaults(&master, &mut asked.operations).await?;
     run_all(&master, asked.operations, asked.followers, &asked.flags).await
 }
 

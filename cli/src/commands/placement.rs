@@ -98,9 +98,6 @@ pub(super) async fn balance(connection: &ConnectionFlags, flags: BalanceFlags) -
             (searched(master.placement().plan_balance(request)).await?, Some(master))
         }
     };
-    if flags.load {
-        muster_client::balance::ensure_load_weighed(&plan).map_err(|why| Failure::Refused(why.to_owned()))?;
-    }
     flags.plan_out.iter().try_for_each(|path| write_file(path, &render::plan_file(&plan)))?;
     flags.state_out.iter().try_for_each(|path| write_file(path, &plan.end_state))?;
     let operation = &flags.operation;
@@ -119,12 +116,12 @@ pub(super) async fn balance(connection: &ConnectionFlags, flags: BalanceFlags) -
     }
     if operation.json {
         let mut whole = render::plan_json(&plan);
-        let submitted = run.workflow.ids.iter().skip(run.ended.len()).map(|id| json!({ "id": id }));
+        let submitted = run.ids().iter().skip(run.ended.len()).map(|id| json!({ "id": id }));
         whole["jobs"] = run.ended.iter().map(jobs::job_json).chain(submitted).collect();
-        whole["parent_job"] = json!(run.workflow.parent);
+        whole["parent_job"] = json!(run.workflow.as_ref().map(|workflow| workflow.parent));
         print_json(&whole)?;
     } else if operation.submit && !operation.print_jobid {
-        print(&run.workflow.ids.iter().map(|id| format!("JobID: {id}\n")).collect::<String>())?;
+        print(&run.ids().iter().map(|id| format!("JobID: {id}\n")).collect::<String>())?;
     }
     result
 }
@@ -132,11 +129,16 @@ pub(super) async fn balance(connection: &ConnectionFlags, flags: BalanceFlags) -
 /// The jobs of a plan so far.
 #[derive(Default)]
 struct Run {
-    workflow: Workflow,
+    /// `None` if no plan was submitted.
+    workflow: Option<Workflow>,
     ended: Vec<Job>,
 }
 
 impl Run {
+    fn ids(&self) -> &[u64] {
+        self.workflow.as_ref().map_or(&[], |workflow| &workflow.ids)
+    }
+
     /// Submits the plan and, unless `--submit` is given, follows it.
     async fn carry_out(
         &mut self,
@@ -147,54 +149,50 @@ impl Run {
         let reason = Some(given.reason.clone().unwrap_or_else(|| "gnt-cluster balance".to_owned()));
         let flags = OperationFlags { reason, ..given.clone() };
         let op = ClusterBalance::try_from(plan).map_err(Status::from)?;
-        let jobs = op.jobs();
-        self.workflow = Workflow::start(master, op.into(), &jobs, &flags).await?;
+        let workflow = self.workflow.insert(Workflow::start(master, op.into(), &flags).await?);
         if flags.submit {
             return Ok(());
         }
-        self.follow(master, plan, &flags).await.inspect_err(|_| self.note_unwatched())?;
-        self.workflow.finish(master, &flags).await?;
+        if let Err(failure) = follow_steps(master, plan, workflow, &mut self.ended, &flags).await {
+            note(&format!("the plan continues in the master; gnt-job cancel {} stops it", workflow.parent));
+            return Err(failure);
+        }
+        workflow.finish(master, &flags).await?;
         let (done, all) = (self.ended.iter().filter(|job| denial::succeeded(job)).count(), plan.steps.len());
         if done == all {
             return Ok(());
         }
         // The later steps never ran.
-        self.workflow.ids.truncate(self.ended.len());
+        workflow.ids.truncate(self.ended.len());
         note(denial::end_texts(&self.ended).trim_end());
         note(&format!("stopped after {done} of {all} steps; run gnt-cluster balance again for a new plan"));
         Err(Failure::Told)
     }
+}
 
-    /// Follows the steps, up to the end of a batch in which one fails.
-    async fn follow(
-        &mut self,
-        master: &Master,
-        plan: &BalancePlan,
-        flags: &OperationFlags,
-    ) -> Result<(), Failure> {
-        let detail = if flags.verbose { Detail::Everything } else { Detail::Brief };
-        let mut batch = None;
-        for (number, step) in (1..).zip(&plan.steps) {
-            if batch.replace(step.batch) != Some(step.batch) && !self.ended.iter().all(denial::succeeded) {
-                break;
-            }
-            if number == self.workflow.ids.len() && number < plan.steps.len() {
-                // That job runs the rest of a long plan.
-                self.workflow.expand_last(master, flags).await?;
-            }
-            let Some(&id) = self.workflow.ids.get(number - 1) else { break };
-            if self.workflow.parent != Some(id) {
-                note(&format!("step {number} of {}: {}, job {id}", plan.steps.len(), step.instance));
-            }
-            self.ended.push(operation::follow_labeled(true, master, id, detail, None).await?);
+/// Follows the steps, up to the end of a batch in which one fails.
+async fn follow_steps(
+    master: &Master,
+    plan: &BalancePlan,
+    workflow: &mut Workflow,
+    ended: &mut Vec<Job>,
+    flags: &OperationFlags,
+) -> Result<(), Failure> {
+    let detail = if flags.verbose { Detail::Everything } else { Detail::Brief };
+    let mut batch = None;
+    for (number, step) in (1..).zip(&plan.steps) {
+        if batch.replace(step.batch) != Some(step.batch) && !ended.iter().all(denial::succeeded) {
+            break;
         }
-        Ok(())
+        if number == workflow.ids.len() && number < plan.steps.len() {
+            // That job runs the rest of a long plan.
+            workflow.expand_last(master, flags).await?;
+        }
+        let Some(&id) = workflow.ids.get(number - 1) else { break };
+        if workflow.parent != id {
+            note(&format!("step {number} of {}: {}, job {id}", plan.steps.len(), step.instance));
+        }
+        ended.push(operation::follow_labeled(true, master, id, detail, None).await?);
     }
-
-    fn note_unwatched(&self) {
-        let Workflow { parent, ids } = &self.workflow;
-        let open = parent.map_or_else(|| ids[self.ended.len()..].to_vec(), |id| vec![id]);
-        let open = Vec::from_iter(open.iter().map(ToString::to_string)).join(" ");
-        note(&format!("the plan continues in the master; gnt-job cancel {open} stops it"));
-    }
+    Ok(())
 }

@@ -4,7 +4,6 @@ use muster_client::{Master, answer};
 use muster_core::{ops::ClusterReconcile, text::visible_line};
 use muster_proto::v1::{CompareWithNodesRequest, CompareWithNodesResponse, Difference};
 use serde_json::{Value, json};
-use tonic::Code;
 
 use super::{operation, texts};
 use crate::{
@@ -49,12 +48,7 @@ async fn compare(
     master: &Master,
     request: CompareWithNodesRequest,
 ) -> Result<CompareWithNodesResponse, Failure> {
-    match answer(master.watcher().compare_with_nodes(request)).await {
-        Err(status) if status.code() == Code::Unimplemented => Err(Failure::Refused(
-            "the master cannot compare its configuration with the nodes: upgrade it".to_owned(),
-        )),
-        answered => Ok(answered?),
-    }
+    Ok(answer(master.watcher().compare_with_nodes(request)).await?)
 }
 
 fn lines(it: &Difference) -> impl Iterator<Item = String> {

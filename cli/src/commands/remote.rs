@@ -21,7 +21,7 @@ use crate::{
 
 const PAGE_SIZE: u32 = 5000;
 
-/// Reads all pages of a remote's list. A master of release 0.3.0 sends just one.
+/// Reads all pages of a remote's list.
 async fn backups(
     connection: &ConnectionFlags,
     remote: &RemoteName,

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use muster_client::{Master, answer, require_release};
+use muster_client::{Master, answer};
 use muster_core::{
     names::RemoteName,
     offsite::{Credentials, Location, Secrets, check_ssh_key},
@@ -160,8 +160,6 @@ pub(super) async fn store(
         return Ok(Some(Uuid::nil()));
     }
     let master = Master::connect(connection).await?;
-    require_release(&master, "0.4.0", if secrets.rest_user.is_empty() { &[] } else { &["REST servers"] })
-        .await?;
     let id = answer(master.offsite().store_remote_secrets(write_secrets(name, secrets))).await?.secrets_id;
     id.parse()
         .map(Some)

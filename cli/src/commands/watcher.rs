@@ -2,7 +2,6 @@
 
 use muster_client::{Master, answer};
 use muster_proto::v1::{GetWatcherRequest, SetWatcherRequest, WatcherInfo};
-use tonic::Code;
 
 use crate::{
     args::WatcherVerb,
@@ -18,17 +17,9 @@ pub(super) async fn run(master: &Master, verb: WatcherVerb) -> Result<(), Failur
         WatcherVerb::Continue(output) => (Some(0), output, |_| render::CONTINUED.to_owned()),
         WatcherVerb::Info(output) => (None, output, render::info_text),
     };
-    let answered = match pause_ms {
-        Some(pause_ms) => answer(master.watcher().set_watcher(SetWatcherRequest { pause_ms })).await,
-        None => answer(master.watcher().get_watcher(GetWatcherRequest {})).await,
-    };
-    let info = match answered {
-        Err(status) if status.code() == Code::Unimplemented => {
-            return Err(Failure::Refused(
-                "the master has no watcher and restarts no guests: upgrade it".to_owned(),
-            ));
-        }
-        info => info?,
+    let info = match pause_ms {
+        Some(pause_ms) => answer(master.watcher().set_watcher(SetWatcherRequest { pause_ms })).await?,
+        None => answer(master.watcher().get_watcher(GetWatcherRequest {})).await?,
     };
     if output.json { print_json(&render::json(&info)) } else { print(&text(&info)) }
 }

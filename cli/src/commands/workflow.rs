@@ -2,11 +2,8 @@
 
 use std::time::Duration;
 
-use muster_client::{
-    Master, ask,
-    workflow::{self, Submitted},
-};
-use muster_core::ops::{FollowUp, Op};
+use muster_client::{Master, ask};
+use muster_core::ops::Op;
 use muster_proto::v1::{GetJobRequest, Job, JobStatus};
 use tokio::time::{sleep, timeout};
 
@@ -24,36 +21,27 @@ const POLL_PAUSE_FIRST: Duration = Duration::from_millis(20);
 const POLL_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// A submitted workflow.
-#[derive(Default)]
 pub(super) struct Workflow {
-    /// `None` with a master before 0.3.0.
-    pub(super) parent: Option<u64>,
+    pub(super) parent: u64,
     /// The children. A parent that has none, because it waits or has failed, stands for them.
     pub(super) ids: Vec<u64>,
 }
 
 impl Workflow {
-    /// Submits an operation whose children are `jobs`.
-    pub(super) async fn start(
-        master: &Master,
-        op: Op,
-        jobs: &[FollowUp],
-        flags: &OperationFlags,
-    ) -> Result<Self, Failure> {
+    /// Submits the parent, and waits for its children to exist.
+    pub(super) async fn start(master: &Master, op: Op, flags: &OperationFlags) -> Result<Self, Failure> {
         let title = op.title();
         let request = operation::request(op.into(), flags)?;
-        let started = match workflow::submit(master, request, jobs, |limit| note(&away(limit))).await? {
-            Submitted::Jobs(ids) => Workflow { parent: None, ids },
-            Submitted::Parent(id) => {
-                if !flags.dry_run {
-                    note(&format!("job {id} runs the {title}; gnt-job cancel {id} stops it"));
-                }
-                let ids = children(master, id, flags).await?;
-                Workflow { parent: Some(id), ids: if ids.is_empty() { vec![id] } else { ids } }
-            }
-        };
-        started.ids.iter().for_each(|id| operation::print_job_id(*id, flags));
-        Ok(started)
+        let parent = muster_client::submit(master, request, |limit| note(&away(limit))).await?;
+        if !flags.dry_run {
+            note(&format!("job {parent} runs the {title}; gnt-job cancel {parent} stops it"));
+        }
+        let mut ids = children(master, parent, flags).await?;
+        if ids.is_empty() {
+            ids.push(parent);
+        }
+        ids.iter().for_each(|id| operation::print_job_id(*id, flags));
+        Ok(Workflow { parent, ids })
     }
 
     /// Replaces the last job, a workflow itself, with its children, unless it ends without any.
@@ -62,8 +50,7 @@ impl Workflow {
         master: &Master,
         flags: &OperationFlags,
     ) -> Result<(), Failure> {
-        let Some(&last) = self.ids.last().filter(|id| self.parent.is_some_and(|parent| parent != **id))
-        else {
+        let Some(&last) = self.ids.last().filter(|id| **id != self.parent) else {
             return Ok(());
         };
         let ids = children(master, last, flags).await?;
@@ -77,8 +64,8 @@ impl Workflow {
 
     /// Waits for the parent's end hooks, once the children have ended.
     pub(super) async fn finish(&self, master: &Master, flags: &OperationFlags) -> Result<(), Failure> {
-        if let Some(id) = self.parent.filter(|_| !flags.submit) {
-            muster_client::follow::<Failure>(master, id, |_| Ok(())).await?;
+        if !flags.submit {
+            muster_client::follow::<Failure>(master, self.parent, |_| Ok(())).await?;
         }
         Ok(())
     }

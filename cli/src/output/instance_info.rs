@@ -171,18 +171,13 @@ fn disk(instance: &InstanceInfo, index: usize, disk: &DiskInfo, scope: Scope) ->
     ]);
     entries.extend(own);
     entries.extend(replicas(disk, scope));
-    let template = if disk.template.is_empty() { &instance.disk_template } else { &disk.template };
-    let summary = format!("{template}, size {}", text::size(disk.size_mib));
+    let summary = format!("{}, size {}", disk.template, text::size(disk.size_mib));
     device(format!("disk/{index}"), &summary, entries)
 }
 
 fn logical_id(disk: &DiskInfo) -> Yaml {
     // Pool and volume names have no quotes.
-    Yaml::Scalar(format!(
-        "['{}', '{}']",
-        disk.pool,
-        if disk.volume.is_empty() { &disk.uuid } else { &disk.volume }
-    ))
+    Yaml::Scalar(format!("['{}', '{}']", disk.pool, disk.volume))
 }
 
 fn replicas(disk: &DiskInfo, scope: Scope) -> Option<(&'static str, Yaml)> {

@@ -268,7 +268,7 @@ web3     diskless      none node1        -               ERROR_nodedown      ?
     /// Returns web1 with a seed, a UEFI variable store, a VNC port and an agent's report.
     fn equipped(agent: AgentReport) -> InstanceRow {
         let [mut web, ..] = instances();
-        let store = DiskInfo { name: "efivars".into(), uuid: "vars".into(), ..web.disks[0].clone() };
+        let store = DiskInfo { name: "efivars".into(), volume: "vars".into(), ..web.disks[0].clone() };
         web.object.firmware_store = Some(store);
         web.object.hypervisor = "qemu".into();
         web.object.os_params_private = vec!["root_password".into()];

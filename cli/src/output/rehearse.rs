@@ -261,10 +261,7 @@ fn remark_lines(remark: &Remark) -> String {
         Grade::Advice => "advice",
         Grade::Note => "note",
     };
-    // A node of an older release does not name the scripts in every text.
-    let is_named = remark.scripts.iter().all(|script| remark.text.contains(script.as_str()));
-    let names = if is_named { String::new() } else { format!("{}: ", remark.scripts.join(", ")) };
-    let mut text = format!("{grade}: {}\n", visible_line(&format!("{names}{}", remark.text)));
+    let mut text = format!("{grade}: {}\n", visible_line(&remark.text));
     for detail in &remark.details {
         text.push_str(&format!("  {}\n", visible_line(detail)));
     }
@@ -294,21 +291,5 @@ mod tests {
                 "{QUOTA} is missing from the new set: it would no longer deny job 39, INSTANCE_ADD(big)\n"
             )
         );
-    }
-
-    #[test]
-    fn findings_of_older_nodes_are_given_their_scripts() {
-        let lines = |text: &str| {
-            let (kind, scripts) = ("second-run".to_owned(), vec!["d/20-count".to_owned()]);
-            remark_lines(&Remark {
-                grade: Grade::Fault,
-                kind,
-                scripts,
-                text: text.to_owned(),
-                details: Vec::new(),
-            })
-        };
-        assert_eq!(lines("a second run differs"), "fault: d/20-count: a second run differs\n");
-        assert_eq!(lines("d/20-count is not idempotent"), "fault: d/20-count is not idempotent\n");
     }
 }

@@ -305,26 +305,3 @@ fn explain_asks_and_submits_nothing() {
     assert!(code == 2 && err.contains("is not an operation"), "{code} {err}");
     assert!(master.script().submissions.is_empty());
 }
-
-#[test]
-fn options_that_an_older_master_would_ignore_are_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let master = Master::start(folder.path(), Script { version: "0.1.0", ..Script::default() });
-    let code = |line: &str| gnt(master.socket(), &format!("{line} --submit")).output().unwrap().status.code();
-    for line in [
-        "instance grow-disk --absolute web1 sda 1G",
-        "instance start -B vcpus=2 web1",
-        "instance modify -m 1G --disk add:size=1G web1",
-        "cluster modify --accel kvm --ganeti-compat yes",
-    ] {
-        assert_eq!(code(line), Some(1), "{line}");
-    }
-    assert!(master.script().submissions.is_empty());
-    for line in [
-        "instance add -t file -n node1 -s 1G --swap-size 1G -m 1G -p 2 -i pool --network lan -o none web1",
-        "instance modify -m 1G -p 2 -i none web1",
-        "cluster modify --accel kvm --nic bridge:br0",
-    ] {
-        assert_eq!(code(line), Some(0), "{line}");
-    }
-}

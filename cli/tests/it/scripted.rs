@@ -25,8 +25,6 @@ use tonic::{Request, Response, Status, Streaming, transport::Server};
 /// What the master knows and does; survives its restarts.
 #[derive(Default)]
 pub(crate) struct Script {
-    /// The release that the master reports.
-    pub(crate) version: &'static str,
     /// The submissions that arrived, repeats included.
     pub(crate) submissions: Vec<SubmitRequest>,
     /// How many answers to submissions get lost.
@@ -122,7 +120,7 @@ struct Service(Arc<Mutex<Script>>);
 
 impl operation_service_server::OperationService for Service {
     async fn preview(&self, _: Request<SubmitRequest>) -> Result<Response<v1::PreviewResponse>, Status> {
-        Err(Status::unimplemented("as a master of 0.3.0 answers"))
+        Err(Status::unimplemented("not part of these tests"))
     }
 
     async fn submit(&self, request: Request<SubmitRequest>) -> Result<Response<SubmitResponse>, Status> {
@@ -238,7 +236,7 @@ impl query_service_server::QueryService for Service {
             Some(node) => Err(not_the_master(node)),
             None => Ok(Response::new(v1::ClusterInfo {
                 master: "node1".to_owned(),
-                version: script.version.to_owned(),
+                version: muster_host::VERSION.to_owned(),
                 ..v1::ClusterInfo::default()
             })),
         }

@@ -161,7 +161,7 @@ fn disk_summaries() -> Vec<Field> {
         Field::new("sdb_size", "SDB_Size", Kind::Size, "Size of disk sdb, or of disk 1", |it| {
             size_of(it, "sdb", 1)
         }),
-        // Released with this meaning. The disks' own UUIDs are `disk.ids`.
+        // Despite its name, it lists volumes. The disks' own UUIDs are `disk.ids`.
         Field::new(
             "disk.uuids",
             "Disk_UUIDs",

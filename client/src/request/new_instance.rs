@@ -118,7 +118,7 @@ fn disks(params: &mut Params) -> Result<Vec<DiskSettings>, Error> {
                 .ok_or(missing)?,
         );
     }
-    // Earlier releases named the two disks that they allowed, and hook scripts see the names.
+    // One or two unnamed disks get the names `sda` and `sdb`, as with the short flags of `gnt-instance add`.
     if disks.len() <= 2 && disks.iter().all(|disk| disk.name.is_none()) {
         let size = |index: usize| disks.get(index).and_then(|disk| disk.size_mib);
         for (short, disk) in DiskSettings::from_short_form(size(0), size(1)).into_iter().zip(&mut disks) {

@@ -63,7 +63,7 @@ pub fn nic(mut members: Params, cluster: &ClusterInfo) -> Result<NicSettings, Er
     members.alias("link", "bridge");
     let mut pairs = device::<NicSettings>(members)?;
     let is_in_network = pairs.get("network").is_some_and(|name| !name.eq_ignore_ascii_case("none"));
-    // Clients fill in every key, with these values for "as usual". Earlier releases accepted them on any cluster.
+    // Clients fill in every key, with these values for "as usual". They are accepted on any cluster.
     let has_link = pairs.get("link").is_some_and(|link| !link.is_empty());
     let has_no_bridge = is_in_network || !has_link && matches!(cluster.nic.as_str(), "user" | "none");
     pairs.retain(|key, value| match (key.as_str(), value.as_str()) {

@@ -8,7 +8,7 @@ use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     time::timeout,
 };
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
 use super::{
     handshake::{Handshake, Version},
@@ -55,12 +55,7 @@ impl Tunnel {
         let (input, waiting) = mpsc::channel(INPUTS_WAITING_MAX);
         let inputs = stream::iter([Input::Instance(instance.to_owned())]).chain(waiting.map(Input::Data));
         let inputs = inputs.map(|input| InstanceConsoleInput { input: Some(input) });
-        let output = match answer(master.queries().instance_screen(inputs)).await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                return Err(Error::Refused("the master does not support screens: upgrade it".to_owned()));
-            }
-            output => output?,
-        };
+        let output = answer(master.queries().instance_screen(inputs)).await?;
         let mut tunnel = Tunnel { input, output, unread: Vec::new() };
         let why = match timeout(HANDSHAKE_TIMEOUT, tunnel.handshake()).await {
             Ok(Ok(())) => return Ok(tunnel),

@@ -43,12 +43,7 @@ const OPS: &str = "core/src/ops";
 const TABLE: [&str; 3] = ["examples", "full_names", "needs"];
 
 /// Folders with circles: how many entries are in one, and why. The numbers may only go down.
-const CIRCLES: [(&str, usize, &str); 4] = [
-    (
-        "client/src",
-        2,
-        "following a job asks whether the master is old, and that question is retried in the same way",
-    ),
+const CIRCLES: [(&str, usize, &str); 3] = [
     (
         "node/src",
         5,

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{browser::Browser, serve};
+use super::{browser::Browser, pages, serve};
 use crate::harness::{
     cluster::{Cluster, wait_for},
     guests,
@@ -164,4 +164,17 @@ fn nobody_gets_in_with_a_forged_session_or_by_another_sites_page() {
         browser.go(&start);
         browser.text().contains("Password")
     });
+}
+
+#[test]
+fn a_renamed_instance_has_its_backups_under_both_names() {
+    let cluster = Cluster::up(1);
+    cluster.ok("instance add -t file -n node1 -s 4M -o none --no-start web1");
+    cluster.ok("backup export -n node1 --incremental web1");
+    cluster.ok("instance rename web1 web2");
+    let web = serve(&cluster, "");
+    let requests = ["web1", "web2"].map(|name| serde_json::json!([format!("/console/backups/{name}")]));
+    for (status, page) in pages(&web, "reader", &requests) {
+        assert!(status == 200 && page.contains("generation 1"), "{status}: {page}");
+    }
 }

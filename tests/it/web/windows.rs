@@ -1,4 +1,4 @@
-//! However many windows show the console, the master is watched once. And it works with a master that lacks the summaries.
+//! However many windows show the console, the master is watched once.
 
 use std::{
     convert::Infallible,
@@ -23,7 +23,7 @@ use tonic::{
     transport::{Channel, Server},
 };
 
-use super::{pages, serve_as};
+use super::serve_as;
 use crate::harness::{
     cluster::{Cluster, run},
     python::{python, tests_dir},
@@ -31,7 +31,7 @@ use crate::harness::{
 
 const WINDOWS: u32 = 200;
 
-/// Passes all calls on to the master, and counts those that watch it. Like an older master, it has no `SummaryService`.
+/// Passes all calls on to the master, and counts those that watch it.
 #[derive(Clone)]
 struct Between {
     master: Channel,
@@ -55,9 +55,6 @@ impl Service<http::Request<Body>> for Between {
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         if request.uri().path().ends_with("/WatchCluster") {
             self.watching.fetch_add(1, Ordering::SeqCst);
-        }
-        if request.uri().path().contains("SummaryService") {
-            return Box::pin(async { Ok(Status::unimplemented("").into_http()) });
         }
         let mut master = self.master.clone();
         Box::pin(async move {
@@ -92,13 +89,5 @@ mod long {
         windows.arg(tests_dir().join("python/console_windows.py")).args([&web.address, &WINDOWS.to_string()]);
         run(windows).exits(0).says(&["200 windows"]);
         assert_eq!(watching.load(Ordering::SeqCst), 1);
-
-        for (path, shown) in
-            [("instances", "web1"), ("nodes", "up, master"), ("instances/web1", "Creation of web1")]
-        {
-            let (_, page) =
-                pages(&web, "reader", &[serde_json::json!([format!("/console/{path}")])]).remove(0);
-            assert!(page.contains(shown) && !page.contains("/console/jobs/1\""), "{page}");
-        }
     }
 }

@@ -1,22 +1,14 @@
 //! Metrics of scheduled backups.
 
 use muster_client::Master;
-use muster_proto::v1::{ListSchedulesRequest, ListSchedulesResponse, ScheduledBackup};
-use tonic::{Code, Response};
+use muster_proto::v1::{ListSchedulesRequest, ScheduledBackup};
 
 use super::{Page, ask_master};
 use crate::answer::Refusal;
 
 pub(super) async fn add(page: &mut Page, master: &Master) -> Result<(), Refusal> {
-    let list = |master: Master| async move {
-        match master.schedules().list_schedules(ListSchedulesRequest {}).await {
-            // A master of release 0.1.0 gives either for a method that it does not know.
-            Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
-                Ok(Response::new(ListSchedulesResponse::default()))
-            }
-            listed => listed,
-        }
-    };
+    let list =
+        |master: Master| async move { master.schedules().list_schedules(ListSchedulesRequest {}).await };
     let schedules = ask_master(master, list).await?.schedules;
     let mut of_backups = |name: &str, help: &str, value: fn(&ScheduledBackup) -> Option<u64>| {
         page.head(name, "gauge", help);

@@ -1,23 +1,14 @@
 //! Metrics of uploads, restore drills and the upkeep of remotes.
 
 use muster_client::Master;
-use muster_proto::v1::{GetOffsiteStatusRequest, OffsiteStatus, OffsiteTask};
-use tonic::{Code, Response, Status};
+use muster_proto::v1::{GetOffsiteStatusRequest, OffsiteTask};
 
 use super::{Page, ask_master};
 use crate::answer::Refusal;
 
-/// Asks for the status. A master before 0.3.0 does not know the method.
-pub(crate) async fn status(master: Master) -> Result<Response<OffsiteStatus>, Status> {
-    match master.offsite().get_offsite_status(GetOffsiteStatusRequest {}).await {
-        Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
-            Ok(Response::new(OffsiteStatus::default()))
-        }
-        answer => answer,
-    }
-}
-
 pub(super) async fn add(page: &mut Page, master: &Master) -> Result<(), Refusal> {
+    let status =
+        |master: Master| async move { master.offsite().get_offsite_status(GetOffsiteStatusRequest {}).await };
     let mut tasks = ask_master(master, status).await?.tasks;
     // A removed instance can share its name with a present one, and Prometheus refuses a repeated series.
     tasks.sort_by_key(|it| (it.kind.clone(), it.instance.clone(), it.remote.clone(), it.last_ms.is_none()));

@@ -4,22 +4,13 @@ use std::collections::BTreeMap;
 
 use muster_client::Master;
 use muster_proto::v1::{GetStatusRequest, ProblemState};
-use tonic::{Code, Response};
 
 use super::{Page, ask_master};
 use crate::answer::Refusal;
 
 pub(super) async fn add(page: &mut Page, master: &Master) -> Result<(), Refusal> {
-    let get = |master: Master| async move {
-        match master.health().get_status(GetStatusRequest {}).await {
-            // An older master gives either for a method that it does not know.
-            Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
-                Ok(Response::new(None))
-            }
-            answer => answer.map(|it| it.map(Some)),
-        }
-    };
-    let Some(status) = ask_master(master, get).await? else { return Ok(()) };
+    let get = |master: Master| async move { master.health().get_status(GetStatusRequest {}).await };
+    let status = ask_master(master, get).await?;
     let mut counts = BTreeMap::<_, u32>::new();
     for problem in status.problems.iter().filter(|it| it.state() != ProblemState::Clearing) {
         if let Some(found) = &problem.finding {

@@ -49,7 +49,7 @@ fn object(instance: &InstanceInfo, names: &[&str], context: &Context) -> Value {
         if *name == "disk_template" && value == "mirror" {
             value = json!("drbd");
         }
-        // Earlier releases always had these members; in Ganeti they are there only if the instance sets them.
+        // Ganeti has these members only if the instance sets them.
         if *name == "custom_beparams" && !context.cluster().ganeti_compat {
             for member in ["maxmem", "minmem", "vcpus"] {
                 value[member] = fields::instance_field(&format!("be/{member}"))?.value(instance, context);

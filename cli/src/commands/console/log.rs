@@ -4,7 +4,6 @@
 use muster_client::{Master, answer, words::console_log::plain_text};
 use muster_proto::v1::{GetInstanceLogRequest, GuestLog};
 use serde_json::json;
-use tonic::Code;
 
 use crate::{
     args::{ConnectionFlags, ConsoleArgs},
@@ -16,12 +15,7 @@ pub(super) async fn run(connection: &ConnectionFlags, args: ConsoleArgs) -> Resu
     let master = Master::connect(connection).await?;
     let instance = args.name.to_string();
     let request = GetInstanceLogRequest { instance: instance.clone(), node: args.node.map(Into::into) };
-    let GuestLog { console, qemu, node } = match answer(master.queries().get_instance_log(request)).await {
-        Err(status) if status.code() == Code::Unimplemented => {
-            return Err(Failure::Refused("the master does not support console logs: upgrade it".to_owned()));
-        }
-        log => log?,
-    };
+    let GuestLog { console, qemu, node } = answer(master.queries().get_instance_log(request)).await?;
     if console.is_empty() && qemu.is_empty() {
         return Err(Failure::Refused(format!(
             "{node} has no log of {instance}: the guest has not run there, or has printed nothing; \

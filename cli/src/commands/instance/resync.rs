@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use muster_client::{Master, Update, ask, require_release};
+use muster_client::{Master, Update, ask};
 use muster_core::{model::CopyState, names::InstanceName, ops::MirrorsSync, status::InstanceStatus};
 use muster_proto::{
     progress::{Estimator, percent},
@@ -40,7 +40,6 @@ pub(super) async fn run(
     flags: &OperationFlags,
 ) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
-    require_release(&master, "0.2.0", &["--wait"]).await?;
     let started = Instant::now();
     let mut instance = query(&master, &name).await?;
     // The job skips a replica whose failure the master has not recorded yet.

@@ -1,6 +1,6 @@
 //! `gnt-os add`: uploads a file, and submits the operation that makes it an image.
 
-use muster_client::{Master, answer, require_release};
+use muster_client::{Master, answer};
 use muster_core::names::{OsName, ProjectName};
 use muster_proto::v1;
 
@@ -25,9 +25,6 @@ pub(super) async fn run(
     flags: &OperationFlags,
 ) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
-    require_release(&master, "0.3.0", checks.max_size.map(|_| "--max-size").as_slice()).await?;
-    // An older master would give the image to all projects.
-    require_release(&master, "0.4.0", project.as_ref().map(|_| "--project").as_slice()).await?;
     answer(master.images().check_image_name(v1::CheckImageNameRequest { name: name.to_string() })).await?;
     let v1::UploadImageResponse { node, upload, content, warnings } =
         upload(&master, name, source, checks).await?;

@@ -1,7 +1,6 @@
 //! The digests that the file of `gnt-os add` must have.
 //!
-//! The node verifies SHA-256, which it computes anyway. SHA-512 is verified here, so that a master or node of an older
-//! release cannot skip it.
+//! The node verifies SHA-256, which it computes anyway. SHA-512 is verified here.
 
 use std::{io::Read, path::Path};
 

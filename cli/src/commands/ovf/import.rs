@@ -1,6 +1,6 @@
 //! The order of an import: plan it, try it with blank disks, upload the files, and submit the job.
 
-use muster_client::{Master, answer, digest_check::DigestCheck, require_release};
+use muster_client::{Master, answer, digest_check::DigestCheck};
 use muster_core::ovf::ImportRequest;
 use muster_proto::{convert::operation::ovf, v1};
 
@@ -38,7 +38,6 @@ pub(in crate::commands) async fn run(connection: &ConnectionFlags, given: OvfImp
     let refused = |why: String| Failure::Refused(format!("{context}: {why}"));
     let package = Package::open(&given.file).map_err(refused)?;
     let master = Master::connect(connection).await?;
-    require_release(&master, "0.3.0", &["gnt import ovf"]).await?;
     let request = ovf::write_request(package.descriptor.clone(), request(&master, &given).await?);
     let import = Import { master, given: &given, request, context: context.clone() };
     let plan = import.plan(&[]).await?;

@@ -25,7 +25,7 @@ pub(super) struct NodeProgress {
     pub(super) has_started: bool,
     pub(super) cases_done: u64,
     pub(super) cases: u64,
-    /// `None` before the checks, and throughout for a node of an older release.
+    /// `None` before the checks.
     pub(super) checks: Option<CheckProgress>,
 }
 

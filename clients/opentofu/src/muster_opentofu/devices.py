@@ -49,16 +49,6 @@ def follows_rename(difference: v1.FieldDifference, nics: list[State]) -> bool:
     return (path["key"], difference.desired) == ("ip", "pool")
 
 
-def is_plain_edit(before: list[State], after: list[State]) -> bool:
-    """Tells whether an edit deletes no key, and keeps each device at its position or under its name."""
-    if all("name" in entry for entry in before + after):
-        keys = {entry["name"]: entry.keys() for entry in after}
-        return all(entry.keys() <= keys.get(entry["name"], entry.keys()) for entry in before)
-    if len(after) < len(before):
-        return False
-    return all(old == new or (old.keys() <= new.keys() and old not in after) for old, new in zip(before, after))
-
-
 def deleted_keys(before: list[State], after: list[State]) -> list[str]:
     """Lists the keys that more entries have lost than the list has lost entries."""
     removed = max(len(before) - len(after), 0)

@@ -8,7 +8,7 @@ from tf.schema import Attribute
 from tf.types import Bool, List, Map, Number, Set, String, Unknown
 
 from .described import Described, field
-from .devices import DEVICE_LISTS, DISK_KEYS, KEYS_WITHOUT_DEFAULT, deleted_keys, is_plain_edit
+from .devices import DEVICE_LISTS, DISK_KEYS, KEYS_WITHOUT_DEFAULT, deleted_keys
 from .values import State, is_known, without_nulls
 
 
@@ -45,23 +45,14 @@ class Instance(Described):
     ]
 
     def ask(self, description: State, options: State, uuid: str | None, *, absent: bool = False) -> v1.ChangePlan:
-        previous = options.get("previous", {})
-        plan = self.provider.client.plan_instance(
+        return self.provider.client.plan_instance(
             description,
             absent=absent,
             allow_restart=bool(options.get("allow_restart")),
             allow_data_loss=bool(options.get("allow_data_loss")),
             uuid=uuid,
-            previous=previous,
+            previous=options.get("previous", {}),
         )
-        # An older master ignores `previous`, and would keep deleted keys or change the wrong device.
-        if not plan.submit.operation.instance_apply.HasField("expected_changes"):
-            for name, entries in previous.items():
-                if not is_plain_edit(entries, description[name]):
-                    raise muster.Error(
-                        f"a master before 0.4.0 may change other {name} than the plan shows: upgrade it first"
-                    )
-        return plan
 
     def current(self, plan: v1.ChangePlan) -> State:
         if not plan.HasField("current_instance"):

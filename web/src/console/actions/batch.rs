@@ -28,7 +28,7 @@ pub(super) fn request(operation: Operation, reason: &str, request_id: String) ->
 }
 
 /// Returns the address of the page that follows these jobs.
-pub(super) fn address(ids: &[u64]) -> String {
+fn address(ids: &[u64]) -> String {
     format!("/console/batch?jobs={}", Vec::from_iter(ids.iter().map(ToString::to_string)).join(","))
 }
 

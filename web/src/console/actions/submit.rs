@@ -4,12 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use http::{Response, StatusCode};
 use maud::{Markup, html};
-use muster_client::{
-    answer,
-    words::text::captured,
-    workflow::{self, Submitted},
-};
-use muster_core::ops::ClusterBalance;
+use muster_client::{answer, words::text::captured};
 use muster_host::hex_of;
 use muster_proto::v1::{
     self, CancelJobRequest, EndSessionsRequest, ErrorKind, Job, JobStatus, RetryJobRequest,
@@ -17,12 +12,11 @@ use muster_proto::v1::{
 };
 use sha2::{Digest, Sha256};
 use tokio::time::timeout;
-use tonic::Status;
 
 use super::{
     access::{ADD_TOKEN, SET_PASSWORD},
     action::{Action, Scope},
-    batch::{self, Batch, request},
+    batch::{Batch, request},
     confirm::{Confirmation, IN_TURN, Target},
     problems, remotes, secrets, targets,
 };
@@ -198,14 +192,10 @@ async fn run_plan(visit: &PageRequest) -> Result<Response<Body>, Refusal> {
     let expired = "cannot run the plan: it has expired; preview a new one";
     let plan = visit.data.previewed_plan(visit.value("plan"));
     let plan = plan.ok_or_else(|| Refusal::new(StatusCode::CONFLICT, expired))?;
-    let jobs = ClusterBalance::try_from(&plan.moves).map_err(Status::from)?.jobs();
     let operation = Operation::ClusterBalance(v1::ClusterBalance { steps: plan.moves.steps.clone() });
     let reason = visit.text("reason").unwrap_or_else(|| "balancing".to_owned());
     let request = request(operation, &reason, plan.id.clone());
-    Ok(match workflow::submit(&visit.data.master, request, &jobs, |_| {}).await? {
-        Submitted::Parent(id) => to_job(id),
-        Submitted::Jobs(ids) => redirect(&batch::address(&ids), None),
-    })
+    Ok(to_job(muster_client::submit(&visit.data.master, request, |_| {}).await?))
 }
 
 #[cfg(test)]

@@ -4,15 +4,14 @@ use std::sync::Arc;
 
 use futures::{StreamExt, stream};
 use muster_client::{Master, ask};
-use muster_core::search::Search;
 use muster_proto::{
     transport::Role,
     v1::{
         ClusterInfo, ConnectionVerdict, ExplainConnectionRequest, ExportInfo, FindExportsRequest,
         FindInstancesRequest, FindInstancesResponse, FindJobsRequest, GetClusterRequest, GetJobRequest,
-        GroupInfo, InstanceInfo, Job, JobStatus, ListAccessRequest, ListAccessResponse, ListExportsRequest,
-        ListGroupsRequest, ListInstancesRequest, ListJobsRequest, ListNetworksRequest, ListNodesRequest,
-        ListProjectsRequest, ListRemoteBackupsRequest, ListSchedulesRequest, ListSecurityGroupsRequest,
+        GetOffsiteStatusRequest, GroupInfo, InstanceInfo, Job, ListAccessRequest, ListAccessResponse,
+        ListGroupsRequest, ListInstancesRequest, ListNetworksRequest, ListNodesRequest, ListProjectsRequest,
+        ListRemoteBackupsRequest, ListSchedulesRequest, ListSecurityGroupsRequest,
         ListSecurityGroupsResponse, NetworkInfo, NodeInfo, OffsiteStatus, ProjectInfo, RemoteBackups,
         ScheduleInfo, SearchAuditRequest, SearchAuditResponse, SecurityGroupInfo, SummarizeRequest,
     },
@@ -48,17 +47,6 @@ pub(super) async fn query<R: Clone, T, F: Future<Output = Result<Response<T>, St
     Box::pin(ask(master, |master| call(master, request.clone()))).await
 }
 
-/// Falls back to the full listing during an upgrade, while the master has no `SummaryService`.
-async fn or_full<T>(
-    summary: Result<T, Status>,
-    full: impl Future<Output = Result<T, Status>>,
-) -> Result<T, Status> {
-    match summary {
-        Err(status) if status.code() == Code::Unimplemented => full.await,
-        answered => answered,
-    }
-}
-
 pub(super) async fn list_instances(
     master: &Master,
     request: ListInstancesRequest,
@@ -69,8 +57,7 @@ pub(super) async fn list_instances(
 pub(super) async fn instance_summaries(master: &Master) -> Result<Vec<InstanceInfo>, Refusal> {
     let summary =
         ask(master, async |master| master.summaries().summarize_instances(SummarizeRequest {}).await).await;
-    Ok(or_full(summary.map(|it| it.instances), list_instances(master, ListInstancesRequest::default()))
-        .await?)
+    Ok(summary?.instances)
 }
 
 impl Source {
@@ -100,9 +87,9 @@ impl Source {
             .projects)
     }
 
-    /// Lists the user's projects; none while the master is too old to have any.
+    /// Lists the user's projects.
     pub(crate) async fn projects(&self) -> Result<Vec<ProjectInfo>, Refusal> {
-        Ok(or_full(self.list_projects(Vec::new()).await, async { Ok(Vec::new()) }).await?)
+        Ok(self.list_projects(Vec::new()).await?)
     }
 
     pub(crate) async fn project(&self, name: &str) -> Result<ProjectInfo, Refusal> {
@@ -146,22 +133,10 @@ impl Source {
         }
     }
 
-    /// Searches the instances for `text`, of which `search` is the parsed form.
-    pub(crate) async fn find_instances(
-        &self,
-        text: &str,
-        search: &Search,
-    ) -> Result<FindInstancesResponse, Refusal> {
+    pub(crate) async fn find_instances(&self, text: &str) -> Result<FindInstancesResponse, Refusal> {
         let request = FindInstancesRequest { text: text.to_owned() };
-        let found =
-            query(&self.master, request, async |master, it| master.summaries().find_instances(it).await)
-                .await;
-        let full = async {
-            let mut instances = list_instances(&self.master, ListInstancesRequest::default()).await?;
-            instances.retain(|it| search.matches(it.tags.iter().chain(&it.ip).chain([&it.name])));
-            Ok(FindInstancesResponse { total: instances.len().try_into().unwrap_or(u64::MAX), instances })
-        };
-        Ok(or_full(found, full).await?)
+        Ok(query(&self.master, request, async |master, it| master.summaries().find_instances(it).await)
+            .await?)
     }
 
     pub(crate) async fn instance(&self, name: &str) -> Result<InstanceInfo, Refusal> {
@@ -169,23 +144,19 @@ impl Source {
         only(list_instances(&self.master, request).await)
     }
 
-    async fn list_nodes(&self, names: Vec<String>) -> Result<Vec<NodeInfo>, Status> {
-        let request = ListNodesRequest { names, live: false };
-        Ok(query(&self.master, request, async |master, it| master.queries().list_nodes(it).await)
-            .await?
-            .nodes)
-    }
-
     /// Lists all nodes, with the fields of `SummarizeNodes`.
     pub(crate) async fn nodes(&self) -> Result<Vec<NodeInfo>, Refusal> {
         let summary =
             ask(&self.master, async |master| master.summaries().summarize_nodes(SummarizeRequest {}).await)
                 .await;
-        Ok(or_full(summary.map(|it| it.nodes), self.list_nodes(Vec::new())).await?)
+        Ok(summary?.nodes)
     }
 
     pub(crate) async fn node(&self, name: &str) -> Result<NodeInfo, Refusal> {
-        only(self.list_nodes(vec![name.to_owned()]).await)
+        let request = ListNodesRequest { names: vec![name.to_owned()], live: false };
+        let listed =
+            query(&self.master, request, async |master, it| master.queries().list_nodes(it).await).await;
+        only(listed.map(|listed| listed.nodes))
     }
 
     /// Lists the unfinished jobs and up to [`Self::FINISHED_JOBS_MAX`] others, the newest first.
@@ -193,20 +164,8 @@ impl Source {
         let limit = if wanted.ids.is_empty() { Self::FINISHED_JOBS_MAX } else { 0 };
         let wanted = FindJobsRequest { limit, ..wanted };
         let found =
-            query(&self.master, wanted.clone(), async |master, it| master.summaries().find_jobs(it).await)
-                .await;
-        let full = async {
-            let mut all =
-                ask(&self.master, async |master| master.jobs().list_jobs(ListJobsRequest::default()).await)
-                    .await?;
-            all.jobs.retain(|job| {
-                wanted.target.as_ref().is_none_or(|target| job.summary.ends_with(&format!("({target})")))
-                    && (wanted.ids.is_empty() || wanted.ids.contains(&job.id))
-                    && !(wanted.unsuccessful && job.status() == JobStatus::Success)
-            });
-            Ok(all)
-        };
-        let mut jobs = or_full(found, full).await?.jobs;
+            query(&self.master, wanted, async |master, it| master.summaries().find_jobs(it).await).await;
+        let mut jobs = found?.jobs;
         jobs.reverse();
         Ok(jobs)
     }
@@ -250,17 +209,16 @@ impl Source {
         let request = FindExportsRequest { instance: instance.map(str::to_owned) };
         let found =
             query(&self.master, request, async |master, it| master.summaries().find_exports(it).await).await;
-        let full = ask(&self.master, async |master| {
-            master.queries().list_exports(ListExportsRequest::default()).await
-        });
-        let mut exports = or_full(found, full).await?.exports;
-        exports.retain(|export| instance.is_none_or(|name| export.instance == name));
+        let mut exports = found?.exports;
         exports.sort_by_key(|export| std::cmp::Reverse(muster_client::backups::age(export)));
         Ok(exports)
     }
 
     pub(crate) async fn offsite(&self) -> Result<OffsiteStatus, Refusal> {
-        Ok(ask(&self.master, async |master| crate::metrics::offsite::status(master.clone()).await).await?)
+        Ok(ask(&self.master, async |master| {
+            master.offsite().get_offsite_status(GetOffsiteStatusRequest {}).await
+        })
+        .await?)
     }
 
     /// Lists an instance's backups on a remote, the oldest first.

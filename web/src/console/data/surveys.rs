@@ -3,7 +3,6 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use muster_client::Master;
-use muster_core::verify::VerifyCode;
 use muster_host::wall_clock_ms;
 use muster_proto::v1::{
     AgentReport, BalancePlan, ListHookRunsRequest, ListHookRunsResponse, ListInstancesRequest,
@@ -91,18 +90,12 @@ impl Source {
     }
 
     /// Returns the last verification, and starts another if that one was requested before `since_ms`.
-    pub(super) async fn latest_check(&self, since_ms: u64) -> Cached<FullCheck> {
+    async fn latest_check(&self, since_ms: u64) -> Cached<FullCheck> {
         let master = self.master.clone();
         let fetch = async move {
             let started_ms = wall_clock_ms();
             let call = |master: Master, it| async move { master.queries().verify(it).await };
-            let mut found = query(&master, VerifyRequest {}, call).await?;
-            // Masters before 0.3.0 send only the code.
-            for finding in found.findings.iter_mut().filter(|it| it.title.is_empty()) {
-                let code = VerifyCode::parse(&finding.code);
-                let (title, remedy) = code.map_or(("Other problem", ""), |it| (it.title(), it.remedy()));
-                (finding.title, finding.remedy) = (title.to_owned(), remedy.to_owned());
-            }
+            let found = query(&master, VerifyRequest {}, call).await?;
             Ok(FullCheck { started_ms, found })
         };
         let wanted = Freshness { age_max: Duration::MAX, version: since_ms, wait_max: self.wait_max() };

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use muster_client::{
-    balance::{ensure_load_weighed, is_migration},
+    balance::is_migration,
     fields::percent,
     words::text::{counted, size},
 };
@@ -74,11 +74,6 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
 }
 
 fn preview(visit: &PageRequest, Plan { id, moves }: &Plan) -> Markup {
-    if visit.switch("load")
-        && let Err(why) = ensure_load_weighed(moves)
-    {
-        return error(why);
-    }
     let steps = &moves.steps;
     html! {
         @if steps.is_empty() { p .notice { "No move is worth making within these limits." } } @else {

@@ -170,7 +170,7 @@ fn about(visit: &PageRequest, instance: &InstanceInfo, exports: &[ExportInfo]) -
         ("Paused", fields::pause_text(instance).and_then(text)),
         ("Automatic restarts", instance.restart.as_ref().map(restarts)),
         ("Recovery", fields::recovery_text(instance).and_then(text)),
-        ("Project", (!instance.project.is_empty()).then_some(project)),
+        ("Project", Some(project)),
         ("Node", Some(link("nodes", &instance.primary))),
         ("Secondary node", links("nodes", &instance.secondaries)),
         ("Memory", Some(html! { (size(instance.memory_mib)) (pending_mark(instance, "be", "maxmem")) })),

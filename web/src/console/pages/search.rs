@@ -46,7 +46,7 @@ fn results(heading: &str, total: usize, rows: Markup) -> Markup {
 }
 
 async fn instances(visit: &PageRequest, search: &Search) -> Result<Markup, Refusal> {
-    let found = visit.data.find_instances(visit.value("find"), search).await?;
+    let found = visit.data.find_instances(visit.value("find")).await?;
     let row = |it: &InstanceInfo| {
         [
             link("instances", &it.name),

@@ -23,11 +23,9 @@ fn kind(code: &str) -> &str {
 /// Renders the link to the form. A consequence is silenced with its cause.
 pub(super) fn button(visit: &PageRequest, entry: &Entry<'_>) -> Markup {
     let it = entry.finding;
-    // A master before 0.3.0 keeps no problems, and has no silences.
-    let is_kept = entry.problem.started_ms > 0;
     let values = [("code", it.code.as_str()), ("object_type", &it.object_type), ("object", &it.object)];
     html! {
-        @if visit.on_cluster().may_change() && entry.needs_attention() && entry.cause.is_none() && is_kept {
+        @if visit.on_cluster().may_change() && entry.needs_attention() && entry.cause.is_none() {
             a .button href=(address(PATH, &values)) { "Silence" }
         }
     }

@@ -2,14 +2,13 @@
 
 use muster_client::request::SHUTDOWN_TIMEOUT_S;
 use muster_core::{
-    ops::{InstanceRebuild, SHUTDOWN_TIMEOUT_S_MAX},
+    ops::SHUTDOWN_TIMEOUT_S_MAX,
     params::{BeParams, HvParams, OsParams, PrivateOsParams},
 };
 use muster_proto::v1::{
-    InstanceFailover, InstanceMigrate, InstanceReboot, InstanceReinstall, InstanceRemove, InstanceRename,
-    InstanceShutdown, InstanceStart, operation::Operation,
+    InstanceFailover, InstanceMigrate, InstanceReboot, InstanceRebuild, InstanceReinstall, InstanceRemove,
+    InstanceRename, InstanceShutdown, InstanceStart, operation::Operation,
 };
-use tonic::Status;
 
 use super::{Change, JobOptions, placement, settings};
 use crate::{
@@ -176,7 +175,5 @@ pub(super) async fn reinstall(
     if !may_be_up && !starts {
         return Ok(Change::Job(Operation::InstanceReinstall(install)));
     }
-    let rebuild = InstanceRebuild { reinstall: install.try_into().map_err(Status::from)?, start: starts };
-    let jobs = rebuild.jobs(may_be_up);
-    Ok(Change::Workflow(Box::new(rebuild.into()), jobs))
+    Ok(Change::Job(Operation::InstanceRebuild(InstanceRebuild { reinstall: Some(install), start: starts })))
 }

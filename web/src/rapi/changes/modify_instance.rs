@@ -66,7 +66,7 @@ pub(super) async fn modify(ask: &ApiRequest, name: &str, params: &mut Params) ->
         offline: params.flag("offline")?.filter(|offline| *offline || !present.admin_up),
         ..InstanceModify::default()
     };
-    // A master of release 0.1.0 refuses the field.
+    // Like the flags of `gnt-instance modify`, it does not concern the change of a disc alone.
     if !change.disks.is_empty() || !change.nics.is_empty() || !change.be_params.is_empty() {
         hotplug.as_str().clone_into(&mut change.hotplug);
     }

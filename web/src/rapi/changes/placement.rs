@@ -8,8 +8,8 @@ use crate::{
     rapi::{ApiRequest, params::Params},
 };
 
-/// Takes `iallocator`, and returns the options if it is there. Programs written for release 0.1.0 expect a node even on an
-/// overcommitted cluster, so the choice follows the cluster's enforcement of capacity.
+/// Takes `iallocator`, and returns the options if it is there. The choice follows the cluster's enforcement of capacity:
+/// without it, even an overcommitted cluster yields a node.
 pub(super) fn take(params: &mut Params) -> Result<Option<PlacementOptions>, Refusal> {
     Ok(allocator(params)?.map(|name| PlacementOptions {
         allocator: Some(name.into()),

@@ -1,7 +1,5 @@
 //! The parameters that every job takes, and the submission of a request's jobs.
 
-use muster_client::workflow::{self, Submitted};
-use muster_core::ops::{FollowUp, Op};
 use muster_proto::v1::{self, Dependency, JobEnding, SubmitRequest, operation::Operation};
 use serde_json::{Value, json};
 
@@ -22,8 +20,6 @@ pub(super) enum Change {
     Job(Operation),
     /// Changes that are each complete in themselves, in order. The answer is the last.
     Sequence(Vec<Operation>),
-    /// A workflow, and its jobs for a master that is too old to run it.
-    Workflow(Box<Op>, Vec<FollowUp>),
 }
 
 /// The parameters that every job takes.
@@ -63,12 +59,6 @@ impl JobOptions {
             Change::DryRun(operation) => Self { dry_run: true, ..self }.submit_one(ask, operation).await?,
             Change::Job(operation) => self.submit_one(ask, operation).await?,
             Change::Sequence(jobs) => self.submit_sequence(ask, jobs).await?,
-            Change::Workflow(op, jobs) => {
-                match workflow::submit(&ask.master, self.request((*op).into()), &jobs, |_| {}).await? {
-                    Submitted::Parent(id) => id,
-                    Submitted::Jobs(ids) => return Ok(json!(ids.last())),
-                }
-            }
         };
         Ok(json!(id))
     }

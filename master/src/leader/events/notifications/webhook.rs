@@ -5,11 +5,11 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use aws_lc_rs::hmac;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{Request, Response, header::RETRY_AFTER};
 use muster_host::wall_clock_ms;
 use muster_outbound::{Body, HttpClient, HttpError, ProxyRules, Timeout, Trust};
-use aws_lc_rs::hmac;
 use tokio::task::spawn_blocking;
 
 use super::{
