@@ -15,7 +15,7 @@ use muster_host::NewerFormat;
 use openraft::{
     EntryPayload,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+        AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
         TransferLeaderRequest, VoteRequest, VoteResponse,
     },
 };
@@ -272,8 +272,8 @@ impl Encoded for SnapshotMeta {
 /// A request from one member to another, other than a snapshot.
 pub(crate) enum Message {
     Append(AppendEntriesRequest<Types>),
-    Vote(VoteRequest<Types>),
-    PreVote(VoteRequest<Types>),
+    Vote(Candidacy),
+    PreVote(Candidacy),
     TransferLeader(TransferLeaderRequest<Types>),
 }
 
@@ -335,6 +335,36 @@ impl Encoded for Message {
     }
 }
 
+/// A request for a vote. Unlike the library's, it does not name the leader that transfers its leadership.
+pub(crate) struct Candidacy {
+    pub(crate) vote: Vote,
+    pub(crate) last: Option<LogId>,
+    /// Whether the leader of the previous term asked for this election.
+    pub(crate) is_transfer: bool,
+}
+
+impl From<VoteRequest<Types>> for Candidacy {
+    fn from(VoteRequest { vote, last_log_id, leadership_transfer_from }: VoteRequest<Types>) -> Self {
+        Self { vote, last: last_log_id, is_transfer: leadership_transfer_from.is_some() }
+    }
+}
+
+impl Candidacy {
+    /// Makes the library's request for a receiver whose vote is `own`.
+    ///
+    /// The target of a transfer campaigns in the term after its leader's, and a term has one leader. So a receiver that follows
+    /// the leader of that term follows the one that asked, and need not wait for its lease. Any other receiver waits.
+    pub(crate) fn into_request(self, own: Vote) -> VoteRequest<Types> {
+        let is_next_term = own.leader_id.term.checked_add(1) == Some(self.vote.leader_id.term);
+        let is_from_own_leader = self.is_transfer && own.committed && is_next_term;
+        VoteRequest {
+            vote: self.vote,
+            last_log_id: self.last,
+            leadership_transfer_from: is_from_own_leader.then_some(own),
+        }
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 pub(crate) struct VoteRequestLayout {
     vote: VoteLayout,
@@ -342,21 +372,17 @@ pub(crate) struct VoteRequestLayout {
     is_transfer: bool,
 }
 
-impl Encoded for VoteRequest<Types> {
+impl Encoded for Candidacy {
     type Layout = VoteRequestLayout;
 
     fn to_layout(&self) -> VoteRequestLayout {
-        let VoteRequest { vote, last_log_id, leadership_transfer } = self;
-        VoteRequestLayout {
-            vote: vote.to_layout(),
-            last: last_log_id.to_layout(),
-            is_transfer: *leadership_transfer,
-        }
+        let Self { vote, last, is_transfer } = *self;
+        VoteRequestLayout { vote: vote.to_layout(), last: last.to_layout(), is_transfer }
     }
 
     fn from_layout(VoteRequestLayout { vote, last, is_transfer }: VoteRequestLayout) -> io::Result<Self> {
-        let (vote, last_log_id) = Encoded::from_layout((vote, last))?;
-        Ok(VoteRequest { vote, last_log_id, leadership_transfer: is_transfer })
+        let (vote, last) = Encoded::from_layout((vote, last))?;
+        Ok(Self { vote, last, is_transfer })
     }
 }
 
@@ -385,6 +411,47 @@ impl Encoded for VoteResponse<Types> {
     }
 }
 
+/// The answer to entries or a heartbeat. Unlike the library's, it does not repeat the positions of its request.
+pub(crate) enum AppendResponse {
+    Success,
+    /// The last entry that was accepted. No release sends this.
+    PartialSuccess(Option<LogId>),
+    Conflict,
+    HigherVote(Vote),
+}
+
+impl From<AppendResult<Types>> for AppendResponse {
+    fn from(result: AppendResult<Types>) -> Self {
+        match result {
+            // The library accepts all entries of a request or none.
+            Ok(_) => Self::Success,
+            // Without the hint, the leader finds the last common entry by bisection.
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+}
+
+impl AppendResponse {
+    /// Makes the library's answer to a request whose entries follow `previous` and end with `last`.
+    pub(crate) fn into_result(
+        self,
+        previous: Option<LogId>,
+        last: Option<LogId>,
+    ) -> io::Result<AppendResult<Types>> {
+        Ok(match self {
+            Self::Success => Ok(last),
+            Self::PartialSuccess(accepted) => Ok(accepted),
+            Self::Conflict => {
+                let log_id =
+                    previous.ok_or_else(|| invalid("a member reports a conflict before the first entry"))?;
+                Err(AppendError::Conflict { log_id, hint: None })
+            }
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 pub(crate) enum AppendResponseLayout {
     Success,
@@ -393,7 +460,7 @@ pub(crate) enum AppendResponseLayout {
     HigherVote(VoteLayout),
 }
 
-impl Encoded for AppendEntriesResponse<Types> {
+impl Encoded for AppendResponse {
     type Layout = AppendResponseLayout;
 
     fn to_layout(&self) -> AppendResponseLayout {

@@ -145,11 +145,6 @@ impl Log {
         done.await.map_err(io::Error::other)?
     }
 
-    /// Waits until all that was written before is on the disk.
-    pub(crate) async fn flush(&self) -> io::Result<()> {
-        self.write(Box::new(|log, write| log_file::set_state(log, write, "flushed", &()))).await
-    }
-
     /// Makes the file that of another member, which is alone in its group: the log is cut up to `applied`, so whoever joins
     /// gets a copy of the store first, and the next term is a new one. All or nothing.
     pub(crate) async fn begin_anew(&self, id: Uuid, vote: Vote, applied: LogId) -> io::Result<()> {

@@ -1,6 +1,15 @@
 //! The public API of one member of the Raft group.
 
-use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use muster_host::{
     lock,
@@ -92,6 +101,7 @@ pub(crate) struct Inner {
     pub(crate) change: Mutex<()>,
     pub(crate) wire: Arc<dyn Wire>,
     pub(crate) log: Log,
+    running: Arc<state::Running>,
     leader_contact: std::sync::Mutex<LeaderContact>,
     store: Store,
     copies: SnapshotFiles,
@@ -106,7 +116,7 @@ pub(crate) fn settings() -> Config {
         election_timeout_max: 1000,
         // A host that was cut off must not end a healthy leader's term when it returns.
         enable_pre_vote: Some(true),
-        // A restarted leader would go on in its old term.
+        // A restarted leader would campaign without a pre-vote, and could end its successor's term.
         enable_leader_restore: Some(false),
         // Replication need not wait for the leader's own disk.
         broadcast_submitted_on_append: Some(true),
@@ -142,16 +152,18 @@ impl Replica {
             StateMachine::new(store.clone(), copies.clone()).map_err(files("read the store's position"))?;
         let (sender, state) = watch::channel(State::default());
         let settings = settings().validate().map_err(refused("apply the Raft settings"))?;
-        let network = Network { format, wire: wire.clone(), copies: copies.clone(), state: state.clone() };
+        let network = Network { format, wire: wire.clone(), copies: copies.clone() };
         let raft = Raft::new(MemberId(id), Arc::new(settings), network, log.clone(), state_machine);
         let raft = raft.await.map_err(refused("start the member"))?;
         // The metrics are empty until the library's task has begun: it has when it answers.
         raft.with_raft_state(|_| ()).await.map_err(refused("start the member"))?;
-        let voters: Vec<MemberId> = raft.metrics().borrow_watched().membership_config.voter_ids().collect();
         // Else it would look like a member of no group until the task below has run.
         sender.send_replace(state::state_of(&raft.metrics().borrow_watched()));
         let writing = Task::essential("store-writer").spawn(store.clone().run_writer());
-        let (metrics, store_failure) = (raft.metrics(), store.failure());
+        let metrics = raft.metrics();
+        let store_failure = store.failure();
+        let running = Arc::new(state::Running { raft: raft.clone(), is_closed: AtomicBool::new(false) });
+        let member = Arc::downgrade(&running);
         let inner = Arc::new(Inner {
             id,
             format,
@@ -160,25 +172,15 @@ impl Replica {
             change: Mutex::default(),
             wire,
             log,
+            running,
             leader_contact: Default::default(),
             store,
             copies,
         });
-        let member = Arc::downgrade(&inner);
-        // It would wake up 25 times a second, for elections and heartbeats.
-        let ticks = move |needed| {
-            if let Some(member) = member.upgrade() {
-                member.raft.runtime_config().tick(needed);
-            }
-        };
         Task::essential("raft-state").spawn(async move {
-            tasks::idle(state::publish(metrics, store_failure, sender, ticks)).await;
+            tasks::idle(state::publish(metrics, store_failure, sender, member)).await;
             writing.abort();
         });
-        if voters == [MemberId(id)] {
-            let elected = inner.raft.trigger().elect(false).await;
-            elected.map_err(refused("elect the only voter"))?;
-        }
         Ok(Self(inner))
     }
 
@@ -190,7 +192,6 @@ impl Replica {
     pub async fn found(&self, own: Contact) -> Result<(), ReplicaError> {
         let doing = "create a Raft group";
         self.0.raft.initialize(BTreeMap::from([(MemberId(self.0.id), own)])).await.map_err(refused(doing))?;
-        self.0.raft.trigger().elect(false).await.map_err(refused(doing))?;
         let mut state = self.watch();
         let leads = state.wait_for(|state| state.leads.is_some() || state.failed.is_some());
         let leads = tokio::time::timeout(FOUND_LIMIT, leads).await.map_err(refused(doing))?;
@@ -211,10 +212,7 @@ impl Replica {
 
     /// A copy of the store from another member. The file may be gone afterwards.
     pub async fn receive_copy(&self, message: &[u8], file: &Path) -> io::Result<Vec<u8>> {
-        let answer = wire::answer_copy(&self.0.raft, self.0.format, message, file).await?;
-        // Where the log has all of the copy, the library answers at once, also for entries that are not flushed yet.
-        self.0.log.flush().await?;
-        Ok(answer)
+        wire::answer_copy(&self.0.raft, self.0.format, message, file).await
     }
 
     /// Returns when the entry is on the disks of a majority, if this member leads in `term`. After any error nobody knows whether
@@ -279,6 +277,7 @@ impl Replica {
 
     /// Ends the member: nothing is written any more when this returns.
     pub async fn close(&self) {
+        self.0.running.is_closed.store(true, Ordering::SeqCst);
         // Its error would be a panic of the library, which is over then, too.
         self.0.raft.shutdown().await.unwrap_or_default();
         self.0.copies.close().await;

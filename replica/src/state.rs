@@ -2,6 +2,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::{
+        Weak,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -11,13 +15,23 @@ use openraft::{
 use tokio::{sync::watch, time::sleep};
 use uuid::Uuid;
 
-use crate::types::{Contact, MemberId, Types};
+use crate::{
+    store::Raft,
+    types::{Contact, MemberId, Types, Vote},
+};
+
+/// The library's side of a member.
+pub(crate) struct Running {
+    pub(crate) raft: Raft,
+    /// Whether the library was told to stop.
+    pub(crate) is_closed: AtomicBool,
+}
 
 /// Every commit changes how far the members are. Who watches hears of it in steps of this length: to wake him for each would cost as much
 /// as the commit.
 const PUBLISH_PAUSE: Duration = Duration::from_millis(10);
 
-const PANICKED: &str = "store replication panicked; see the log above for the location";
+const STOPPED: &str = "store replication has stopped or panicked; see the log above for the cause";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct State {
@@ -73,19 +87,46 @@ pub(crate) fn state_of(metrics: &RaftMetrics<Types>) -> State {
     }
 }
 
-/// Publishes what is known until the library ends, and says whether this member needs ticks: not while it leads alone.
+/// Returns this member's vote, if it is for another member although this one is the only voter.
+fn vote_to_replace(metrics: &RaftMetrics<Types>) -> Option<Vote> {
+    let members = &metrics.membership_config;
+    let is_committed = members.log_id() == metrics.committed_membership_config.log_id();
+    let is_only_voter = is_committed && members.voter_ids().eq([metrics.id]);
+    (is_only_voter && metrics.vote.leader_id.voted_for != metrics.id).then_some(metrics.vote)
+}
+
+/// Stops the heartbeat timer while this member leads alone, so that an idle master sleeps.
+fn set_heartbeat_timer(raft: &Raft, state: &State) {
+    let is_needed = state.leads.is_none() || state.members.len() > 1;
+    // Setting it makes the library report its metrics, even if nothing changes.
+    if raft.runtime_config().is_tick_enabled() != is_needed {
+        raft.runtime_config().tick(is_needed);
+    }
+}
+
+/// Publishes what is known until the library ends. Also starts an election when this member becomes the only voter.
 pub(crate) async fn publish(
     mut metrics: WatchReceiverOf<Types, RaftMetrics<Types>>,
     mut store_failure: watch::Receiver<Option<String>>,
     state: watch::Sender<State>,
-    ticks: impl Fn(bool),
+    member: Weak<Running>,
 ) {
+    let mut replaced = None;
     loop {
         // Read at once: a value that is borrowed blocks the library.
         let mut now = state_of(&metrics.borrow_watched());
         now.failed = now.failed.or_else(|| store_failure.borrow_and_update().clone());
         now.leads = now.leads.filter(|_| now.failed.is_none());
-        ticks(now.leads.is_none() || now.members.len() > 1);
+        let to_replace = vote_to_replace(&metrics.borrow_watched());
+        if let Some(member) = member.upgrade() {
+            set_heartbeat_timer(&member.raft, &now);
+            // A leader that gave its vote away keeps sending heartbeats, so the library's election timer would never fire.
+            if to_replace.is_some() && to_replace != replaced {
+                replaced = to_replace;
+                // It fails only if the library has ended, which is reported below.
+                member.raft.trigger().elect(false).await.unwrap_or_default();
+            }
+        }
         let since = state.borrow().leaderless_since;
         now.leaderless_since = now.leader.is_none().then(|| since.unwrap_or_else(Instant::now));
         state.send_if_modified(|state| {
@@ -102,11 +143,11 @@ pub(crate) async fn publish(
             break;
         }
     }
-    // At any other end the library says why. Left as it is, the state would show a leader for ever.
-    if metrics.borrow_watched().running_state.is_ok() {
+    // The library reports no failure after a panic of its own or of the store's task. The state would show a leader for ever.
+    if member.upgrade().is_some_and(|member| !member.is_closed.load(Ordering::SeqCst)) {
         state.send_modify(|state| {
             state.leads = None;
-            state.failed.get_or_insert_with(|| PANICKED.to_owned());
+            state.failed.get_or_insert_with(|| STOPPED.to_owned());
         });
     }
 }

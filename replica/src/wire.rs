@@ -9,20 +9,20 @@ use std::{future::Future, io, path::Path, sync::Arc, time::Duration};
 use muster_host::NewerFormat;
 use openraft::{
     OptionalSend, RaftNetworkFactory, RaftNetworkV2,
-    errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
+    errors::{NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable},
     network::RPCOption,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-        TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
     },
 };
-use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::{
-    encoding::{Encoded, Message, after_version, decode, encode, encode_versioned, take},
+    encoding::{
+        AppendResponse, Candidacy, Encoded, Message, after_version, decode, encode, encode_versioned, take,
+    },
     snapshot_files::SnapshotFiles,
-    state::State,
     store::{Raft, Snapshot, SnapshotSource},
     types::{Contact, LogId, MemberId, SnapshotMeta, Types, Vote},
 };
@@ -90,7 +90,7 @@ pub(crate) async fn last_entry_of(
     (to, contact): (Uuid, &Contact),
     format: Option<u32>,
 ) -> io::Result<Option<LogId>> {
-    let question = Message::PreVote(VoteRequest::new(Vote::new(0, MemberId::default()), None));
+    let question = Message::PreVote(VoteRequest::new(Vote::new(0, MemberId::default()), None).into());
     let question = match format {
         Some(format) => request(format, question),
         None => encode(&question),
@@ -109,12 +109,20 @@ pub(crate) async fn answer(
     Ok(match accept(format, message)? {
         Message::Append(request) => {
             on_append();
-            answer_of(raft.append_entries(request).await)
+            answer_of(raft.append_entries(request).await.map(AppendResponse::from))
         }
-        Message::Vote(request) => answer_of(raft.vote(request).await),
-        Message::PreVote(request) => answer_of(raft.pre_vote(request).await),
+        Message::Vote(candidacy) => answer_of(vote(raft, candidacy).await),
+        Message::PreVote(Candidacy { vote, last, is_transfer: _ }) => {
+            answer_of(raft.pre_vote(VoteRequest::new(vote, last)).await)
+        }
         Message::TransferLeader(request) => answer_of(raft.handle_transfer_leader(request).await),
     })
+}
+
+async fn vote(raft: &Raft, candidacy: Candidacy) -> Result<VoteResponse<Types>, RaftError<Types>> {
+    // If the vote changes in between, the library sees an ordinary election.
+    let own = raft.with_raft_state(|state| *state.vote_ref()).await?;
+    raft.vote(candidacy.into_request(own)).await
 }
 
 pub(crate) async fn answer_copy(
@@ -134,7 +142,6 @@ pub(crate) struct Network {
     pub(crate) format: u32,
     pub(crate) wire: Arc<dyn Wire>,
     pub(crate) copies: SnapshotFiles,
-    pub(crate) state: watch::Receiver<State>,
 }
 
 impl RaftNetworkFactory<Types> for Network {
@@ -142,25 +149,17 @@ impl RaftNetworkFactory<Types> for Network {
 
     async fn new_client(&mut self, MemberId(to): MemberId, contact: &Contact) -> MemberLink {
         let (format, contact) = (self.format, contact.clone());
-        MemberLink {
-            to,
-            format,
-            contact,
-            wire: self.wire.clone(),
-            copies: self.copies.clone(),
-            state: self.state.clone(),
-        }
+        MemberLink { to, format, contact, wire: self.wire.clone(), copies: self.copies.clone() }
     }
 }
 
-/// The link to one member.
+/// The link to one member. The library makes a new one when the member's contact changes.
 pub(crate) struct MemberLink {
     to: Uuid,
     format: u32,
     contact: Contact,
     wire: Arc<dyn Wire>,
     copies: SnapshotFiles,
-    state: watch::Receiver<State>,
 }
 
 fn error_of(error: &io::Error) -> RPCError<Types> {
@@ -171,22 +170,15 @@ fn error_of(error: &io::Error) -> RPCError<Types> {
 }
 
 impl MemberLink {
-    /// The library keeps a way when only the member's contact changes, so the membership is asked first.
-    fn contact(&self) -> Contact {
-        let now = self.state.borrow().members.get(&self.to).map(|member| member.contact.clone());
-        now.unwrap_or_else(|| self.contact.clone())
-    }
-
     async fn ask<T: Encoded>(
         &self,
         lane: Lane,
         limit: Duration,
         message: Message,
     ) -> Result<T, RPCError<Types>> {
-        let contact = self.contact();
         let answer = tokio::time::timeout(
             limit,
-            self.wire.send(self.to, &contact, lane, request(self.format, message)),
+            self.wire.send(self.to, &self.contact, lane, request(self.format, message)),
         );
         let answer = answer.await.map_err(|elapsed| NetworkError::new(&elapsed))?;
         answer.and_then(|answer| decode_answer(&answer)).map_err(|error| error_of(&error))
@@ -197,10 +189,10 @@ impl MemberLink {
             return Err(io::Error::other("cannot forward a received snapshot"));
         };
         // An older member would refuse the copy only after receiving all of it, again and again.
-        last_entry_of(&*self.wire, (self.to, &self.contact()), Some(self.format)).await?;
+        last_entry_of(&*self.wire, (self.to, &self.contact), Some(self.format)).await?;
         let file = self.copies.write(copy).await?;
         let message = request(self.format, (vote, snapshot.meta));
-        let answer = self.wire.send_copy(self.to, &self.contact(), message, file.path()).await?;
+        let answer = self.wire.send_copy(self.to, &self.contact, message, file.path()).await?;
         decode_answer(&answer)
     }
 }
@@ -212,12 +204,15 @@ impl RaftNetworkV2<Types> for MemberLink {
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let (lane, limit) = match request.entries.is_empty() {
             true => (Lane::Heartbeats, option.hard_ttl()),
             false => (Lane::Entries, ENTRIES_LIMIT),
         };
-        self.ask(lane, limit, Message::Append(request)).await
+        let previous = request.prev_log_id;
+        let last = request.last_log_id();
+        let response: AppendResponse = self.ask(lane, limit, Message::Append(request)).await?;
+        response.into_result(previous, last).map_err(|error| error_of(&error))
     }
 
     async fn vote(
@@ -225,7 +220,7 @@ impl RaftNetworkV2<Types> for MemberLink {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask(Lane::Heartbeats, option.hard_ttl(), Message::Vote(request)).await
+        self.ask(Lane::Heartbeats, option.hard_ttl(), Message::Vote(request.into())).await
     }
 
     async fn pre_vote(
@@ -233,7 +228,7 @@ impl RaftNetworkV2<Types> for MemberLink {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask(Lane::Heartbeats, option.hard_ttl(), Message::PreVote(request)).await
+        self.ask(Lane::Heartbeats, option.hard_ttl(), Message::PreVote(request.into())).await
     }
 
     async fn transfer_leader(

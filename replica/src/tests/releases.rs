@@ -6,15 +6,17 @@ use muster_host::hex_of;
 use openraft::{
     EntryPayload,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
-        TransferLeaderRequest, VoteRequest, VoteResponse,
+        AppendEntriesRequest, SnapshotResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest,
+        VoteResponse,
     },
 };
 use uuid::Uuid;
 
 use super::group::{Group, contact, until};
 use crate::{
-    encoding::{Encoded, Message, decode, decode_position, encode, encode_versioned},
+    encoding::{
+        AppendResponse, Candidacy, Encoded, Message, decode, decode_position, encode, encode_versioned,
+    },
     replica::LOG_FILE,
     types::{Data, Entry, LogId, MemberId, Membership, SnapshotMeta, Types, Vote, leader_of},
     wire::request,
@@ -44,18 +46,18 @@ fn version_1_is_the_encoding_of_release_8560023() {
     let entries = payloads.map(|payload| Entry { log_id: first, payload }).into();
     let append = AppendEntriesRequest { vote, prev_log_id: Some(first), entries, leader_commit: last };
     let answers = [
-        AppendEntriesResponse::<Types>::Success,
-        AppendEntriesResponse::PartialSuccess(last),
-        AppendEntriesResponse::Conflict,
-        AppendEntriesResponse::HigherVote(other_vote),
+        AppendResponse::Success,
+        AppendResponse::PartialSuccess(last),
+        AppendResponse::Conflict,
+        AppendResponse::HigherVote(other_vote),
     ];
     let mut found = vec![
         bytes(id.0),
         bytes((last, stored.clone())),
         bytes((None::<LogId>, Membership::default())),
         bytes(Message::Append(append)),
-        bytes(Message::Vote(VoteRequest { vote, last_log_id: last, leadership_transfer: true })),
-        bytes(Message::PreVote(VoteRequest::new(other_vote, None))),
+        bytes(Message::Vote(Candidacy { vote, last, is_transfer: true })),
+        bytes(Message::PreVote(VoteRequest::new(other_vote, None).into())),
         bytes(Message::TransferLeader(TransferLeaderRequest::new(vote, id, last))),
         bytes((vote, SnapshotMeta { last_log_id: last, last_membership: stored })),
         bytes(Ok::<_, String>(VoteResponse::<Types>::new(vote, last, true))),
@@ -69,9 +71,29 @@ fn version_1_is_the_encoding_of_release_8560023() {
 }
 
 #[test]
+fn only_a_transfer_by_the_receivers_leader_ends_its_lease() {
+    let [leader, target] = [1, 2].map(MemberId::from);
+    let check = |sent_from: Option<Vote>, own: Vote, expected: Option<Vote>| {
+        let sent = VoteRequest {
+            vote: Vote::new(8, target),
+            last_log_id: None,
+            leadership_transfer_from: sent_from,
+        };
+        let received: Candidacy = decode(&encode(&Candidacy::from(sent))).unwrap();
+        assert_eq!(received.into_request(own).leadership_transfer_from, expected, "{own}");
+    };
+    let from = Vote::new_committed(7, leader);
+    check(Some(from), from, Some(from));
+    check(None, from, None);
+    check(Some(from), Vote::new(7, leader), None);
+    check(Some(from), Vote::new_committed(6, leader), None);
+    check(Some(from), Vote::new_committed(8, leader), None);
+}
+
+#[test]
 fn release_8560023_can_read_no_request_that_has_a_version() {
     let vote = Vote::new(1, MemberId::default());
-    let message = request(3, Message::Vote(VoteRequest::new(vote, None)));
+    let message = request(3, Message::Vote(VoteRequest::new(vote, None).into()));
     let copy = request(3, (vote, SnapshotMeta::default()));
     // That release ignores bytes behind a value, so the layouts themselves must fail.
     assert!(postcard::from_bytes::<<Message as Encoded>::Layout>(&message).is_err());

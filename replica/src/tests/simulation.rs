@@ -21,11 +21,15 @@ use openraft::{
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     impls::leader_id_std,
     network::RPCOption,
-    raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse},
+    raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse},
+    rt::deterministic_rng::DeterministicRng,
     storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine},
 };
-use openraft_rt_sim::SimRuntime;
+use openraft_rt_tokio::TokioRuntime;
 use rand::RngExt;
+
+/// Tokio with seeded random numbers.
+type SimRuntime = DeterministicRng<TokioRuntime>;
 
 openraft::declare_raft_types!(
     Types:
@@ -253,7 +257,7 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let answer = self.pass().await?.append_entries(request).await;
         self.pass().await?;
         answer.map_err(|error| Unreachable::new(&error).into())
@@ -381,12 +385,19 @@ async fn run(early_ms: u64) -> Result<(Vec<u64>, usize), String> {
     Ok((all[0].clone(), answered.len()))
 }
 
+/// Runs on one thread, with a clock that jumps to the next timer whenever all tasks wait.
+fn run_seed(seed: u64, early_ms: u64) -> Result<(Vec<u64>, usize), String> {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    runtime.block_on(SimRuntime::scope(seed, run(early_ms)))
+}
+
 /// Runs so many seeds on all processors; gives the answered writes of each, or what broke the law.
 fn run_seeds(seeds: u64) -> Vec<Result<usize, String>> {
     let run_one = |seed| {
-        let ran = SimRuntime::with_seed(seed).block_on(run(0));
+        let ran = run_seed(seed, 0);
         if seed % 20 == 0 {
-            assert_eq!(ran, SimRuntime::with_seed(seed).block_on(run(0)), "seed {seed} ran otherwise again");
+            assert_eq!(ran, run_seed(seed, 0), "seed {seed} ran otherwise again");
         }
         ran.map(|(_, answered)| answered).map_err(|error| format!("seed {seed}: {error}"))
     };
@@ -411,6 +422,6 @@ fn nothing_answered_is_lost() {
 /// Were the law blind, the test above would say nothing.
 #[test]
 fn a_disk_that_reports_flushes_early_breaks_the_law() {
-    let broken = (0..50).find_map(|seed| SimRuntime::with_seed(seed).block_on(run(2000)).err());
+    let broken = (0..50).find_map(|seed| run_seed(seed, 2000).err());
     println!("{}", broken.expect("no seed shows a disk that reports a flush before it happened"));
 }

@@ -30,9 +30,6 @@ const USES: [(&str, &[&str]); 18] = [
     ("tests", &["core", "host", "proto", "devcluster", "sim"]),
 ];
 
-/// These take the place of somebody else's crate, and are called like it.
-const REPLACEMENTS: [&str; 1] = ["replica/statistics"];
-
 /// All that `core` depends on.
 const CORE_DEPENDENCIES: [&str; 14] = [
     "base64",
@@ -91,7 +88,7 @@ fn every_crate_is_listed_and_takes_versions_and_lints_from_the_workspace() {
     let workspace: toml::Table = read("Cargo.toml").parse().unwrap();
     let members = workspace["workspace"]["members"].as_array().unwrap();
     let members: BTreeSet<&str> = members.iter().map(|member| member.as_str().unwrap()).collect();
-    assert_eq!(members, USES.iter().map(|(name, _)| *name).chain(REPLACEMENTS).collect());
+    assert_eq!(members, USES.iter().map(|(name, _)| *name).collect());
     for (name, _) in USES {
         let manifest = manifest(name);
         assert_eq!(manifest["lints"]["workspace"].as_bool(), Some(true), "{name} has the workspace's lints");
