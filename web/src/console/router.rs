@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_proto::transport::Role;
 use tokio::time::{sleep, timeout};
 
@@ -349,7 +349,7 @@ fn trouble(refusal: &Refusal) -> Response<Body> {
         StatusCode::FORBIDDEN => "Access denied",
         _ => "Request failed",
     };
-    let explain: Markup = html! {
+    let explain: Html = html! {
         h1 { (title) }
         p { (refusal.explain) }
         p { a href="/console" { "Go to the overview" } }

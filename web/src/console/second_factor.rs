@@ -1,7 +1,7 @@
 //! The pages of a login's second step: setting up an authenticator, entering its code, and the recovery codes.
 
 use http::{Response, StatusCode, header};
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_proto::v1::LoginChallenge;
 use qrcodegen::{QrCode, QrCodeEcc};
 
@@ -11,7 +11,7 @@ use crate::answer::{Body, Refusal};
 /// The white margin that scanners need, in modules.
 const QUIET_ZONE: i32 = 4;
 
-fn qr_code(url: &str) -> Option<Markup> {
+fn qr_code(url: &str) -> Option<Html> {
     let code = QrCode::encode_text(url, QrCodeEcc::Medium).ok()?;
     let modules = (0..code.size()).flat_map(|y| (0..code.size()).map(move |x| (x, y)));
     let dark = modules.filter(|(x, y)| code.get_module(*x, *y));
@@ -26,7 +26,7 @@ fn qr_code(url: &str) -> Option<Markup> {
     })
 }
 
-fn form(title: &str, wrong: Option<&Refusal>, fields: &Markup) -> Response<Body> {
+fn form(title: &str, wrong: Option<&Refusal>, fields: &Html) -> Response<Body> {
     let content = html! {
         h1 { (title) }
         form .card method="post" action="/console/login" {

@@ -1,6 +1,6 @@
 //! The description of an action, and its buttons.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_core::ops::{Operation as _, OsCapture, OsRemove, RequiredRole, Row};
 use muster_proto::{transport::Role, v1::operation::Operation};
 
@@ -90,7 +90,7 @@ impl Action {
     }
 
     /// Renders a link to its page, unless the user lacks the role.
-    pub(crate) fn button(&self, visit: &PageRequest, object: &str) -> Markup {
+    pub(crate) fn button(&self, visit: &PageRequest, object: &str) -> Html {
         self.button_with(visit, object, self.title, &[])
     }
 
@@ -101,14 +101,14 @@ impl Action {
         object: &str,
         label: &str,
         values: &[(&str, &str)],
-    ) -> Markup {
+    ) -> Html {
         html! {
             @if self.is_permitted(visit) { a .button .danger[self.is_harsh] href=(address(&self.address(object), values)) { (label) } }
         }
     }
 
     /// Renders the command that does the same, for an operator who lacks the role.
-    pub(crate) fn admin_note(&self, visit: &PageRequest) -> Markup {
+    pub(crate) fn admin_note(&self, visit: &PageRequest) -> Html {
         html! {
             @if visit.roles().cluster >= Role::Operator && !self.is_permitted(visit) {
                 p .more { "“" (self.title) "” needs the role admin. On the master, root can run " code { (self.row.command) } "." }

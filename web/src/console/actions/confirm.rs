@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_proto::v1::{InstanceWhileStopped, operation::Operation};
 
 use super::{
@@ -125,7 +125,7 @@ impl Confirmation {
         })
     }
 
-    async fn preview(&self, visit: &PageRequest, object: Option<&String>) -> Markup {
+    async fn preview(&self, visit: &PageRequest, object: Option<&String>) -> Html {
         let Some(object) = object else { return html! { p .error { "No instance is selected." } } };
         if self.action.has_secret() {
             return html! {};
@@ -145,11 +145,7 @@ impl Confirmation {
 
     /// Renders a box for each selected instance, and returns the first that is ticked. Those for which the action makes no
     /// sense start without a tick.
-    async fn boxes(
-        &self,
-        visit: &PageRequest,
-        names: &[String],
-    ) -> Result<(Markup, Option<String>), Refusal> {
+    async fn boxes(&self, visit: &PageRequest, names: &[String]) -> Result<(Html, Option<String>), Refusal> {
         let found = visit.data.instances_named(names).await?;
         let is_ticked = |it| {
             visit.has("form") || instances::offered(it).iter().any(|action| action.name == self.action.name)
@@ -170,7 +166,7 @@ impl Confirmation {
         Ok((boxes, found.iter().find(|it| is_ticked(it)).map(|it| it.name.clone())))
     }
 
-    pub(super) async fn page(&self, visit: &PageRequest, wrong: Option<Markup>) -> Result<Page, Refusal> {
+    pub(super) async fn page(&self, visit: &PageRequest, wrong: Option<Html>) -> Result<Page, Refusal> {
         let Action { scope, title, about, fields, is_harsh, .. } = *self.action;
         // A reader of the cluster may open any form, for its preview of the hooks.
         if visit.roles().is_confined() && !self.action.is_permitted(visit) {

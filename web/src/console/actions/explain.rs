@@ -1,6 +1,6 @@
 //! The preview of the hook scripts that an operation would run, shown before it is submitted.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{
     Master, ask,
     words::{
@@ -19,7 +19,7 @@ use crate::console::{
 };
 
 /// What would happen, or why it would be refused.
-pub(crate) async fn preview(visit: &PageRequest, operation: Operation) -> Markup {
+pub(crate) async fn preview(visit: &PageRequest, operation: Operation) -> Html {
     let children = children(&operation);
     let size = size_of_new_instance(&operation);
     if visit.roles().is_confined() {
@@ -70,7 +70,7 @@ fn size_of_new_instance(operation: &Operation) -> Option<String> {
 }
 
 /// What it runs by itself; of one whose parts have hooks it is no news that it has none.
-fn shown(explained: &ExplainResponse, is_in_parts: bool) -> Markup {
+fn shown(explained: &ExplainResponse, is_in_parts: bool) -> Html {
     let scripts = |wanted: HookPhase| -> usize {
         let phases = explained.phases.iter().filter(|phase| phase.phase() == wanted);
         phases.flat_map(|phase| &phase.nodes).map(|node| node.scripts.len()).sum()
@@ -87,7 +87,7 @@ fn shown(explained: &ExplainResponse, is_in_parts: bool) -> Markup {
     }
 }
 
-fn one_phase(explained: &ExplainedPhase) -> Markup {
+fn one_phase(explained: &ExplainedPhase) -> Html {
     let (told, silent): (Vec<_>, Vec<_>) = explained.nodes.iter().partition(|node| has_something(node));
     html! {
         @if !told.is_empty() {
@@ -107,7 +107,7 @@ fn has_something(node: &ExplainedNode) -> bool {
         || node.failure.is_some()
 }
 
-fn scripts(node: &ExplainedNode) -> Markup {
+fn scripts(node: &ExplainedNode) -> Html {
     let names = node.scripts.iter().filter_map(|explained| explained.script.as_ref());
     html! {
         @for script in names {
@@ -121,7 +121,7 @@ fn scripts(node: &ExplainedNode) -> Markup {
 }
 
 /// What the scripts get to see, by the first node that has any.
-fn environment(explained: &ExplainResponse) -> Markup {
+fn environment(explained: &ExplainResponse) -> Html {
     let nodes = explained.phases.iter().flat_map(|phase| &phase.nodes);
     let node = nodes.into_iter().find(|node| !node.scripts.is_empty());
     html! {
@@ -135,7 +135,7 @@ fn environment(explained: &ExplainResponse) -> Markup {
 }
 
 /// Renders a hook directory's purpose and name.
-pub(crate) fn directory_heading(directory: &str) -> Markup {
+pub(crate) fn directory_heading(directory: &str) -> Html {
     let title = directory_title(directory);
     html! {
         @if let Some(title) = title { (capitalized(title)) " " }

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_core::{
     disk_template::DiskTemplate,
     params::{BeParams, HvParams, NicParams, ParamChange, ParamDef, Params, RESET, ValueKind},
@@ -131,7 +131,7 @@ pub(super) const COPY_DISKS: Field =
     optional("copy_disks", "Copy unmirrored local disks to the new node", "", Kind::Switch);
 
 /// Renders the suggestions that the fields refer to, each kind once.
-pub(super) async fn suggestions(fields: &[Field], data: &Source) -> Result<Markup, Refusal> {
+pub(super) async fn suggestions(fields: &[Field], data: &Source) -> Result<Html, Refusal> {
     let mut kinds = Vec::new();
     for field in fields.iter().flat_map(Field::members) {
         let kind = if let Kind::Project = field.kind { Kind::Name(Suggest::Projects) } else { field.kind };
@@ -163,13 +163,13 @@ impl Field {
         }
     }
 
-    pub(super) fn render(&self, visit: &PageRequest, placeholders: &Placeholders) -> Markup {
+    pub(super) fn render(&self, visit: &PageRequest, placeholders: &Placeholders) -> Html {
         if self.is_privileged && visit.roles().is_restricted() {
             return html! {};
         }
         let (name, value, placeholder) = (self.name, visit.value(self.name), placeholders.get(self.name));
         let hint = html! { @if !self.hint.is_empty() { small { (self.hint) } } };
-        let labelled = |input: Markup| html! { label { span { (self.label) } (input) (hint) } };
+        let labelled = |input: Html| html! { label { span { (self.label) } (input) (hint) } };
         let text = |list: Option<String>| {
             html! {
                 input name=(name) value=(value) placeholder=[placeholder] required[self.is_required] list=[list]
@@ -236,7 +236,7 @@ impl Field {
         rows: impl Iterator<Item = &'a ParamDef>,
         visit: &PageRequest,
         placeholders: &Placeholders,
-    ) -> Markup {
+    ) -> Html {
         let rows =
             rows.filter(|def| !def.is_cluster_only && (def.is_for_teams || !visit.roles().is_restricted()));
         let (common, others): (Vec<&ParamDef>, Vec<&ParamDef>) =
@@ -276,7 +276,7 @@ fn select<'a>(
     value: &str,
     placeholder: Option<&String>,
     choices: impl Iterator<Item = (&'a str, &'a str)>,
-) -> Markup {
+) -> Html {
     html! {
         select name=(name) {
             @for (choice, title) in choices {
@@ -288,7 +288,7 @@ fn select<'a>(
     }
 }
 
-fn parameter_input(def: &ParamDef, name: &str, value: &str, placeholder: Option<&String>) -> Markup {
+fn parameter_input(def: &ParamDef, name: &str, value: &str, placeholder: Option<&String>) -> Html {
     let words = match def.kind {
         ValueKind::Bool => &["True", "False"],
         ValueKind::Choice(words) => words,

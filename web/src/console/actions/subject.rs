@@ -1,7 +1,7 @@
 //! The current state of an action's object, as far as its form shows it.
 
 use http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::size;
 use muster_core::{
     params::{BeParams, HvParams, NicParams, Params},
@@ -32,7 +32,7 @@ pub(super) struct Subject {
     /// The device that the action is about, in words.
     pub(super) device: Option<String>,
     /// The instances that are affected.
-    pub(super) contents: Markup,
+    pub(super) contents: Html,
     /// Whether its node is marked offline.
     pub(super) is_offline: bool,
     /// The project of an instance.

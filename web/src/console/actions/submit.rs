@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use http::{Response, StatusCode};
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{answer, words::text::captured};
 use muster_host::hex_of;
 use muster_proto::v1::{
@@ -88,7 +88,7 @@ async fn form_again(
     visit: &PageRequest,
     confirmation: &Confirmation,
     status: StatusCode,
-    why: Markup,
+    why: Html,
 ) -> Result<Response<Body>, Refusal> {
     let mut response = document(visit, &Box::pin(confirmation.page(visit, Some(why))).await?, "");
     *response.status_mut() = status;
@@ -96,7 +96,7 @@ async fn form_again(
 }
 
 /// Says why a job was refused or denied, if it was.
-fn objection(job: &Job) -> Option<Markup> {
+fn objection(job: &Job) -> Option<Html> {
     let why = job.error.as_ref().filter(|it| matches!(it.kind(), ErrorKind::Refused | ErrorKind::Denied))?;
     let written = why.objections.iter().find_map(|it| it.script.as_ref()).into_iter();
     let written = written.flat_map(|script| [&script.stderr, &script.stdout]).flatten().map(captured);

@@ -7,7 +7,7 @@ use std::{
 };
 
 use http::{Response, StatusCode};
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_host::{hex_bytes, lock};
 use muster_proto::v1::ConsoleOutput;
 use tokio::{
@@ -78,10 +78,10 @@ impl Terminals {
         &self,
         visit: &PageRequest,
         name: &str,
-    ) -> Result<[(&'static str, Markup); 2], Refusal> {
+    ) -> Result<[(&'static str, Html); 2], Refusal> {
         let terminal = self.open(visit, name).await?;
         let picture = terminal.shown.borrow().parts.first().map(|(_, picture)| picture.to_string());
-        Ok([("screen", maud::PreEscaped(picture.unwrap_or_default())), ("keys", keys(name))])
+        Ok([("screen", Html::from_already_escaped(picture.unwrap_or_default())), ("keys", keys(name))])
     }
 
     pub(crate) async fn follow(&self, visit: &PageRequest, name: &str) -> Result<Response<Body>, Refusal> {
@@ -108,7 +108,7 @@ impl Terminals {
     }
 }
 
-fn keys(name: &str) -> Markup {
+fn keys(name: &str) -> Html {
     html! {
         form .search method="post" action={ "/console/instances/" (encoded(name)) "/terminal" } {
             label { "Type here " input name="line" autocomplete="off" autocapitalize="off" spellcheck="false" autofocus data-keys; }

@@ -1,6 +1,6 @@
 //! Renders a terminal screen as HTML. Colours become CSS classes, and all guest output is escaped as text.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use vt100::{Cell, Color, Screen};
 
 /// The look of neighbouring cells.
@@ -57,7 +57,7 @@ fn colour(colour: Color) -> Option<u8> {
     }
 }
 
-pub(crate) fn render(screen: &Screen) -> Markup {
+pub(crate) fn render(screen: &Screen) -> Html {
     let (rows, columns) = screen.size();
     let cursor = (!screen.hide_cursor()).then(|| screen.cursor_position());
     let row = |row: u16| {

@@ -1,7 +1,7 @@
 //! The pages that show a guest's screen or serial console, with whichever library is installed.
 
 use http::{HeaderValue, Response, header, request::Parts};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Device, connection::Slots, emulated::Terminals, socket::Relay, vendor::Vendor};
 use crate::{
@@ -91,7 +91,7 @@ impl Guests {
     }
 }
 
-fn viewer(device: Device) -> Markup {
+fn viewer(device: Device) -> Html {
     html! {
         noscript { p .notice { "This page needs JavaScript. The " a href="terminal?basic=1" { "basic serial console" } " does not." } }
         div .actions {

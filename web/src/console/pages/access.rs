@@ -1,6 +1,6 @@
 //! The page of users, grants and tokens: all for an admin, and one's own for others.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::counted;
 use muster_host::wall_clock_ms;
 use muster_proto::v1::{ApiTokenInfo, GrantAdd, OidcProvider, UserInfo};
@@ -60,14 +60,14 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     Ok(Page::still("Access", Tab::ACCESS, content))
 }
 
-fn limited<const N: usize>(columns: [&str; N], mut rows: impl Iterator<Item = [Markup; N]>) -> Markup {
+fn limited<const N: usize>(columns: [&str; N], mut rows: impl Iterator<Item = [Html; N]>) -> Html {
     html! {
         (table(columns, rows.by_ref().take(ROWS_MAX)))
         @if rows.next().is_some() { p .more { "Only the first " (ROWS_MAX) " are shown." } }
     }
 }
 
-fn user(visit: &PageRequest, user: &UserInfo) -> [Markup; 5] {
+fn user(visit: &PageRequest, user: &UserInfo) -> [Html; 5] {
     let status = match user {
         UserInfo { disabled: true, .. } => badge(Severity::Warning, "disabled"),
         UserInfo { has_password: false, .. } => badge(Severity::Off, "tokens only"),
@@ -94,7 +94,7 @@ fn user(visit: &PageRequest, user: &UserInfo) -> [Markup; 5] {
     [name(&user.name), status, factor, message(&user.groups.join(", ")), buttons]
 }
 
-fn token(visit: &PageRequest, token: &ApiTokenInfo) -> [Markup; 8] {
+fn token(visit: &PageRequest, token: &ApiTokenInfo) -> [Html; 8] {
     [
         name(&token.name),
         name(&token.user),
@@ -107,7 +107,7 @@ fn token(visit: &PageRequest, token: &ApiTokenInfo) -> [Markup; 8] {
     ]
 }
 
-pub(super) fn grants<'a>(visit: &PageRequest, grants: impl Iterator<Item = &'a GrantAdd>) -> Markup {
+pub(super) fn grants<'a>(visit: &PageRequest, grants: impl Iterator<Item = &'a GrantAdd>) -> Html {
     let rows = grants.map(|grant| {
         let kind = if grant.is_group { "group" } else { "user" };
         let which = [("type", kind), ("subject", &grant.subject), ("project", grant.project())];
@@ -122,7 +122,7 @@ pub(super) fn grants<'a>(visit: &PageRequest, grants: impl Iterator<Item = &'a G
     limited(["Subject", "Type", "Role", "Scope", ""], rows)
 }
 
-fn provider(provider: Option<&OidcProvider>) -> Markup {
+fn provider(provider: Option<&OidcProvider>) -> Html {
     let Some(provider) = provider else {
         return html! { p .more { "Off. Set it up with " code { "gnt-cluster oidc set" } "." } };
     };

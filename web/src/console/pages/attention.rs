@@ -1,6 +1,6 @@
 //! The problems on the overview: a card for each cause with its consequences, and one for each other kind.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_core::verify::VerifyCode;
 use muster_proto::v1::{ClusterStatus, VerifyFinding};
 
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::console::{
     request::{PageRequest, address},
-    ui::{Tab, links, message, moment},
+    ui::{Tab, is_empty, links, message, moment},
 };
 
 /// Findings of one kind.
@@ -19,7 +19,7 @@ const ROWS_MAX: usize = 3;
 const CAUSES_MAX: usize = 5;
 const QUIET_MAX: usize = 20;
 
-pub(super) fn render(visit: &PageRequest, status: &ClusterStatus) -> Markup {
+pub(super) fn render(visit: &PageRequest, status: &ClusterStatus) -> Html {
     let all = entries(status);
     let (mut cards, mut causes) = (Vec::new(), 0);
     for entry in all.iter().filter(|it| it.needs_attention()) {
@@ -46,7 +46,7 @@ pub(super) fn render(visit: &PageRequest, status: &ClusterStatus) -> Markup {
     }
 }
 
-pub(super) fn suggestions(advice: &[String]) -> Markup {
+pub(super) fn suggestions(advice: &[String]) -> Html {
     html! {
         @if !advice.is_empty() {
             details .folded {
@@ -64,7 +64,7 @@ fn add_to_group<K: PartialEq, T>(groups: &mut Vec<(K, Vec<T>)>, key: K, item: T)
     }
 }
 
-fn card(visit: &PageRequest, entries: &[&Entry<'_>]) -> Markup {
+fn card(visit: &PageRequest, entries: &[&Entry<'_>]) -> Html {
     let findings = Vec::from_iter(entries.iter().map(|it| it.finding));
     let first = findings[0];
     html! {
@@ -85,7 +85,7 @@ fn card(visit: &PageRequest, entries: &[&Entry<'_>]) -> Markup {
     }
 }
 
-fn consequences(visit: &PageRequest, all: &[VerifyFinding]) -> Markup {
+fn consequences(visit: &PageRequest, all: &[VerifyFinding]) -> Html {
     let mut groups = Vec::new();
     all.iter().for_each(|it| add_to_group(&mut groups, &it.title, it));
     let is_status = |it: &VerifyFinding| it.code == VerifyCode::InstanceState.as_str();
@@ -96,7 +96,7 @@ fn consequences(visit: &PageRequest, all: &[VerifyFinding]) -> Markup {
                 div .heading { h4 { (title) } p { (findings[0].remedy) } (remedies::group_button(visit, findings)) }
                 ul .findings {
                     // Their texts only repeat the title.
-                    @if is_status(findings[0]) && remedies::button(visit, findings[0]).0.is_empty() {
+                    @if is_status(findings[0]) && is_empty(&remedies::button(visit, findings[0])) {
                         li { span { (links("instances", &Vec::from_iter(findings.iter().map(|it| it.object.clone()))).unwrap_or_default()) } }
                     } @else {
                         @for it in findings.iter().take(ROWS_MAX) { li { (object(it)) (text(it)) (remedies::button(visit, it)) } }
@@ -108,7 +108,7 @@ fn consequences(visit: &PageRequest, all: &[VerifyFinding]) -> Markup {
     }
 }
 
-fn show_all(findings: &[&VerifyFinding]) -> Markup {
+fn show_all(findings: &[&VerifyFinding]) -> Html {
     html! {
         @if findings.len() > ROWS_MAX {
             li { a href=(address(Tab::PROBLEMS.path, &[("q", &findings[0].title)])) { "Show all " (findings.len()) } }

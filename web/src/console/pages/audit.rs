@@ -1,7 +1,7 @@
 //! The audit trail, newest first. The master searches and pages it.
 
 use http::{HeaderValue, Response, header::CONTENT_DISPOSITION};
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{spreadsheet, words::text::rfc3339};
 use muster_proto::v1::{AuditEntry, SearchAuditRequest};
 use time::{Date, macros::format_description};
@@ -103,7 +103,7 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     Ok(Page::still("Audit trail", Tab::AUDIT, content))
 }
 
-fn search(visit: &PageRequest) -> Markup {
+fn search(visit: &PageRequest) -> Html {
     html! {
         form .search method="get" role="search" {
             input type="search" name="q" value=(visit.value("q")) placeholder="Search all fields" aria-label="Search all fields";
@@ -121,7 +121,7 @@ fn search(visit: &PageRequest) -> Markup {
     }
 }
 
-fn row(entry: &AuditEntry) -> [Markup; 8] {
+fn row(entry: &AuditEntry) -> [Html; 8] {
     let caller = entry.caller.clone().unwrap_or_default();
     let severity = match entry.result.as_str() {
         "success" => Severity::Good,

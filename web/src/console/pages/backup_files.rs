@@ -6,7 +6,7 @@ use futures::stream;
 use http::{HeaderValue, Response, StatusCode, header, request::Parts};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Bytes, Frame};
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{
     backup_files::{Listing, Reading},
     fields::byte_count,
@@ -42,7 +42,7 @@ fn place(instance: &str, page: &str, [remote, id, path, after]: [&str; 4]) -> St
 }
 
 /// Renders the link to the file systems of a backup.
-pub(super) fn button(visit: &PageRequest, instance: &str, remote: &str, id: &str) -> Markup {
+pub(super) fn button(visit: &PageRequest, instance: &str, remote: &str, id: &str) -> Html {
     html! { @if visit.may_change() { a .button href=(place(instance, "files", [remote, id, "", ""])) { "Files" } } }
 }
 
@@ -79,7 +79,7 @@ async fn in_time<T>(work: impl Future<Output = Result<T, Refusal>>) -> Result<T,
     timeout(WAIT_LIMIT, work).await.map_err(slow)?
 }
 
-fn file_systems(files: &[BackupFile], to: &dyn Fn(&str, &str) -> String) -> Markup {
+fn file_systems(files: &[BackupFile], to: &dyn Fn(&str, &str) -> String) -> Html {
     let rows = files.iter().map(|it| {
         [
             html! { a href=(to("files", &format!("/{}", it.name))) { (it.name) } },
@@ -91,7 +91,7 @@ fn file_systems(files: &[BackupFile], to: &dyn Fn(&str, &str) -> String) -> Mark
     table(["File system", "Type", "Size", "Label"], rows)
 }
 
-fn entries(path: &GuestPath, files: &[BackupFile], to: &dyn Fn(&str, &str) -> String) -> Markup {
+fn entries(path: &GuestPath, files: &[BackupFile], to: &dyn Fn(&str, &str) -> String) -> Html {
     let rows = files.iter().map(|it| {
         let own = format!("{path}/{}", it.name);
         let label = if it.kind == "directory" { "Download as tar" } else { "Download" };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{backups, fields::byte_count, words::text::counted};
 use muster_proto::v1::{ExportInfo, InstanceInfo, ScheduleInfo, ScheduledBackup, TextList};
 
@@ -52,7 +52,7 @@ impl State<'_> {
         }
     }
 
-    fn newest_cell(&self) -> Markup {
+    fn newest_cell(&self) -> Html {
         html! {
             @if self.is_unprotected { (badge(Severity::Warning, "no backup")) " " }
             @if let Some(export) = self.newest { (taken(export)) }
@@ -176,7 +176,7 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
     Ok(Page::live("Backups", Tab::BACKUPS, parts))
 }
 
-fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Markup; 6]> {
+fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Html; 6]> {
     let settings = schedule.settings.as_ref()?;
     let joined = |list: &Option<TextList>| list.as_ref().map(|it| it.items.join(" ")).unwrap_or_default();
     let (tags, daily, weekly) =
@@ -206,7 +206,7 @@ fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Markup; 6]>
 }
 
 /// Renders the schedules that back an instance up, and those that it may choose.
-pub(super) fn schedules_of(visit: &PageRequest, instance: &InstanceInfo, all: &[ScheduleInfo]) -> Markup {
+pub(super) fn schedules_of(visit: &PageRequest, instance: &InstanceInfo, all: &[ScheduleInfo]) -> Html {
     let rows = all.iter().filter_map(|schedule| {
         let (settings, scheduled) =
             (schedule.settings.as_ref()?, schedule.backups.iter().find(|it| it.instance == instance.name));
@@ -254,7 +254,7 @@ pub(super) async fn page(visit: &PageRequest, instance: &str) -> Result<Page, Re
 }
 
 /// Shows the time of a backup, and says so if it is not what its name suggests.
-fn taken(export: &ExportInfo) -> Markup {
+fn taken(export: &ExportInfo) -> Html {
     let owner = match &export.owner {
         Some(owner) => (*owner != export.instance).then(|| format!("belongs to {owner}")),
         None => export.owner_uuid.is_some().then(|| "removed instance".to_owned()),
@@ -268,7 +268,7 @@ fn taken(export: &ExportInfo) -> Markup {
 }
 
 /// Explains the state in which a snapshot or a backup has the disks.
-pub(super) fn consistency(keyword: &str) -> Markup {
+pub(super) fn consistency(keyword: &str) -> Html {
     name(match keyword {
         "stopped" => "guest stopped",
         "frozen" => "file systems frozen",
@@ -281,7 +281,7 @@ pub(super) fn rows<'a>(
     visit: &PageRequest,
     exports: impl Iterator<Item = &'a ExportInfo>,
     may_drill: bool,
-) -> Markup {
+) -> Html {
     let rows = exports.map(|it| {
         let number = it.generation.as_ref().map(|it| it.number.to_string()).unwrap_or_default();
         let when = utc(it.created_ms);

@@ -1,6 +1,6 @@
 //! The balancing page: the options, the preview of a plan, and the button that runs it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{
     balance::is_migration,
     fields::percent,
@@ -73,7 +73,7 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     Ok(Page::live("Balancing", Tab::BALANCE, vec![("options", options), ("plan", plan)]))
 }
 
-fn preview(visit: &PageRequest, Plan { id, moves }: &Plan) -> Markup {
+fn preview(visit: &PageRequest, Plan { id, moves }: &Plan) -> Html {
     let steps = &moves.steps;
     html! {
         @if steps.is_empty() { p .notice { "No move is worth making within these limits." } } @else {
@@ -106,7 +106,7 @@ fn preview(visit: &PageRequest, Plan { id, moves }: &Plan) -> Markup {
     }
 }
 
-fn row(step: &BalanceStep) -> [Markup; 6] {
+fn row(step: &BalanceStep) -> [Html; 6] {
     let (action, from, to) = if is_migration(step) {
         ("migrate", step.from_primary.as_str(), step.primary.as_str())
     } else {

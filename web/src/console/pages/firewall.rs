@@ -1,6 +1,6 @@
 //! The list of security groups with the test of a connection, and the page of a single group.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::firewall::{headline, reasons};
 use muster_proto::v1::{ExplainConnectionRequest, SecurityGroupInfo, SecurityGroupMember};
 
@@ -57,7 +57,7 @@ const MEMBERS: List<'static, SecurityGroupMember> = List {
 const TEST: [[&str; 3]; 3] =
     [["from", "From", "web1"], ["to", "To", "192.0.2.7"], ["service", "Service", "tcp/5432"]];
 
-async fn verdict(visit: &PageRequest) -> Markup {
+async fn verdict(visit: &PageRequest) -> Html {
     let [Some(source), Some(destination), Some(service)] = TEST.map(|[field, ..]| visit.text(field)) else {
         return html! {};
     };

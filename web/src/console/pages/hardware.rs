@@ -1,6 +1,6 @@
 //! An instance's disks, NICs and parameters, with the changes that wait for its next start.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::{size, visible_line};
 use muster_core::params::{NicParams, Params};
 use muster_proto::{
@@ -22,13 +22,13 @@ fn changes(instance: &InstanceInfo) -> impl Iterator<Item = &PendingChange> {
 }
 
 /// Renders a badge if a field such as `be/maxmem` is pending. `disk/1` includes `disk.size/1`.
-pub(super) fn pending_mark(instance: &InstanceInfo, family: &str, key: &str) -> Markup {
+pub(super) fn pending_mark(instance: &InstanceInfo, family: &str, key: &str) -> Html {
     let mut fields = changes(instance).filter_map(|change| change.field.split_once('/'));
     let is_pending = fields.any(|(start, end)| start.split('.').next() == Some(family) && end == key);
     html! { @if is_pending { " " (badge(Severity::Warning, "pending")) } }
 }
 
-pub(super) fn pending(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+pub(super) fn pending(visit: &PageRequest, instance: &InstanceInfo) -> Html {
     let rows = Vec::from_iter(changes(instance).map(|it| {
         [
             words::setting(&it.field),
@@ -41,7 +41,7 @@ pub(super) fn pending(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     html! { @if !rows.is_empty() { (section("Pending until the next start", apply, table(["Setting", "Running", "Configured"], rows))) } }
 }
 
-pub(super) fn disks(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+pub(super) fn disks(visit: &PageRequest, instance: &InstanceInfo) -> Html {
     let rows = instance.disks.iter().enumerate().map(|(index, disk)| {
         let device = &[("device", disk.id.as_str())];
         [
@@ -67,7 +67,7 @@ pub(super) fn disks(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     section("Disks", buttons, table(["Disk", "Size", "Pool", "Replicas", ""], rows))
 }
 
-fn copy_state(copy: &MirrorInfo) -> Markup {
+fn copy_state(copy: &MirrorInfo) -> Html {
     let (mood, text) = match (copy.state.as_str(), copy.mirror()) {
         (_, MirrorStatus::Syncing) => (Severity::Busy, "syncing"),
         (_, MirrorStatus::Broken) => (Severity::Bad, "out of sync"),
@@ -83,7 +83,7 @@ fn copy_state(copy: &MirrorInfo) -> Markup {
     }
 }
 
-pub(super) fn nics(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+pub(super) fn nics(visit: &PageRequest, instance: &InstanceInfo) -> Html {
     let rows = instance.nics.iter().enumerate().map(|(index, nic)| {
         let (index, device) = (index.to_string(), &[("device", nic.uuid.as_str())]);
         let mut params = resolved::<NicParams>(&nic.params).to_map();
@@ -114,7 +114,7 @@ let is_isolated = params.remove("restrict").is_some_and(|it| it == "True");
     section("NICs", devices::ADD_NIC.button(visit, &instance.name), table(columns, rows))
 }
 
-pub(super) fn agent(report: &AgentReport) -> Markup {
+pub(super) fn agent(report: &AgentReport) -> Html {
     let rows =
         report.interfaces.iter().map(|it| [name(&it.name), name(&it.mac), message(&it.addresses.join(", "))]);
     html! {
@@ -124,7 +124,7 @@ pub(super) fn agent(report: &AgentReport) -> Markup {
 }
 
 /// Lists the parameters that do not have their built-in value.
-pub(super) fn parameters(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+pub(super) fn parameters(visit: &PageRequest, instance: &InstanceInfo) -> Html {
     let families = [("hv", &instance.hv_params), ("be", &instance.be_params), ("os", &instance.os_params)];
     let rows = families.into_iter().flat_map(|(family, set)| {
         set.iter().map(move |it| {

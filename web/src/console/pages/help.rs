@@ -1,6 +1,6 @@
 //! The parts of the manual that the help links lead to. They are embedded for hosts without the built manual.
 
-use maud::{PreEscaped, html};
+use maud::{Html, html};
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
 use crate::{
@@ -58,7 +58,7 @@ pub(crate) fn path_of(name: &[&str]) -> Option<&'static str> {
 pub(super) fn page(name: &[&str]) -> Result<Page, Refusal> {
     let page = find(name).ok_or_else(Refusal::not_found)?;
     let content = html! {
-        article .manual { (PreEscaped(render(page.path, page.text))) }
+        article .manual { (Html::from_already_escaped(render(page.path, page.text))) }
         p .more {
             "The whole manual is in the directory " code { "docs" } " of Muster's source. To read and search it here, build it with "
             code { "deploy/book.sh" } " and set " code { "manual_dir" } " in " code { "web.toml" } ", or install the package."

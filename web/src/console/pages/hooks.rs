@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::{
     skip_reason,
     text::{counted, duration, visible_line},
@@ -33,7 +33,7 @@ pub(super) async fn page(visit: &PageRequest) -> Page {
     Page::live("Hooks", Tab::HOOKS, vec![("title", head), ("scripts", scripts)])
 }
 
-fn explain_form() -> Markup {
+fn explain_form() -> Html {
     html! {
         form .search method="get" action="/console/hooks/explain" {
             label { "Operation "
@@ -58,7 +58,7 @@ struct Found<'a> {
     skipped: BTreeMap<(&'a str, &'a str), Vec<&'a str>>,
 }
 
-fn directories(nodes: &[NodeHooks]) -> Markup {
+fn directories(nodes: &[NodeHooks]) -> Html {
     // What runs before an operation stands before what runs after it.
     let order = |name: &'_ str| name.replace("-pre.d", "-1").replace("-post.d", "-2");
     let mut directories: BTreeMap<(String, &str), Found<'_>> = BTreeMap::new();
@@ -93,7 +93,7 @@ fn each(nodes: &[NodeHooks]) -> impl Iterator<Item = (&NodeHooks, &HookDirectory
     })
 }
 
-fn named(nodes: &[&str], all: usize) -> Markup {
+fn named(nodes: &[&str], all: usize) -> Html {
     html! {
         @if nodes.len() == all && all > 1 {
             "all nodes"
@@ -103,7 +103,7 @@ fn named(nodes: &[&str], all: usize) -> Markup {
 }
 
 /// What keeps scripts from running that somebody meant to run.
-fn problems(nodes: &[NodeHooks]) -> Markup {
+fn problems(nodes: &[NodeHooks]) -> Html {
     let mut found = BTreeSet::new();
     for node in nodes {
         let listed = node.hooks.as_ref();
@@ -146,7 +146,7 @@ pub(super) async fn runs(visit: &PageRequest) -> Page {
     Page::live("Hook runs", Tab::HOOKS, vec![("search", head), ("rows", rows)])
 }
 
-fn run_rows(found: &ListHookRunsResponse) -> Markup {
+fn run_rows(found: &ListHookRunsResponse) -> Html {
     let rows = found.runs.iter().map(|run| [
         html! { code .name { (visible_line(&run.directory)) @if let Some(script) = &run.script { "/" wbr; (visible_line(script)) } } },
         badge(mood(&run.outcome), &run.outcome),

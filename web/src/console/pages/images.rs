@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{fields::byte_count, suggestions::is_iso, words::text::counted};
 use muster_proto::v1::{NodeOses, OsImage, OsInfo};
 
@@ -89,18 +89,18 @@ pub(super) async fn upload_page(visit: &PageRequest) -> Result<Page, Refusal> {
     Ok(Page::still("Upload image", Tab::IMAGES, content))
 }
 
-fn create_from(visit: &PageRequest, image: &OsImage) -> Markup {
+fn create_from(visit: &PageRequest, image: &OsImage) -> Html {
     html! {
         @if !is_iso(image) { (create(visit, &image.name)) }
         @else { (CREATE.button_with(visit, "", CREATE.title, &[("os", "none"), ("iso", &image.name)])) }
     }
 }
 
-fn create(visit: &PageRequest, os: &str) -> Markup {
+fn create(visit: &PageRequest, os: &str) -> Html {
     CREATE.button_with(visit, "", CREATE.title, &[("os", os)])
 }
 
-fn definitions(visit: &PageRequest, nodes: &[NodeOses]) -> Markup {
+fn definitions(visit: &PageRequest, nodes: &[NodeOses]) -> Html {
     let mut by_name: BTreeMap<&String, Vec<(&String, &OsInfo)>> = BTreeMap::new();
     for node in nodes {
         node.oses.iter().for_each(|os| by_name.entry(&os.name).or_default().push((&node.node, os)));

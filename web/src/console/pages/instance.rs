@@ -1,6 +1,6 @@
 //! The page of a single instance.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{
     fields,
     suggestions::{image_user, ssh_arguments},
@@ -79,7 +79,7 @@ pub(super) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusa
 }
 
 /// Renders the newest jobs of an instance, with what each requested.
-async fn history(visit: &PageRequest, name: &str) -> Result<Markup, Refusal> {
+async fn history(visit: &PageRequest, name: &str) -> Result<Html, Refusal> {
     let is_long = visit.value("history") == "long";
     let all =
         visit.data.jobs(FindJobsRequest { target: Some(name.to_owned()), ..Default::default() }).await?;
@@ -96,7 +96,7 @@ pub(super) fn has_real_guest(visit: &PageRequest, instance: &InstanceInfo) -> bo
 }
 
 /// Renders the buttons that the instance's state and the user's role allow, and those of `more` actions.
-pub(super) fn buttons(visit: &PageRequest, instance: &InstanceInfo, more: &[&'static Action]) -> Markup {
+pub(super) fn buttons(visit: &PageRequest, instance: &InstanceInfo, more: &[&'static Action]) -> Html {
     let mut offered = [&actions::instances::offered(instance), more].concat();
     offered.sort_by_key(|action| action.is_harsh);
     html! {
@@ -122,7 +122,7 @@ fn running_value<'a>(instance: &'a InstanceInfo, parameter: &str) -> Option<&'a 
         .map(|it| &it.value))
 }
 
-fn head(visit: &PageRequest, instance: &InstanceInfo, may_capture: bool) -> Markup {
+fn head(visit: &PageRequest, instance: &InstanceInfo, may_capture: bool) -> Html {
     let badges = html! {
         (instance_badge(instance))
         @if let Some(held) = &instance.standby { (badge(Severity::Busy, &format!("standby instance of remote {}", held.remote))) }
@@ -142,7 +142,7 @@ fn head(visit: &PageRequest, instance: &InstanceInfo, may_capture: bool) -> Mark
 }
 
 /// Renders the `ssh` command for a guest that cloud-init sets up, or what it lacks.
-fn login(visit: &PageRequest, instance: &InstanceInfo) -> Option<Markup> {
+fn login(visit: &PageRequest, instance: &InstanceInfo) -> Option<Html> {
     let seed = instance.cloud_init.as_ref()?;
     if seed.ssh_keys.is_empty() && visit.data.cluster.ssh_keys.is_empty() && seed.user_data_bytes == 0 {
         return text("No SSH key yet. Add one with “Edit SSH keys”.");
@@ -157,7 +157,7 @@ fn login(visit: &PageRequest, instance: &InstanceInfo) -> Option<Markup> {
     })
 }
 
-fn about(visit: &PageRequest, instance: &InstanceInfo, exports: &[ExportInfo]) -> Markup {
+fn about(visit: &PageRequest, instance: &InstanceInfo, exports: &[ExportInfo]) -> Html {
     let remove_tags =
         REMOVE_TAGS.button_with(visit, &instance.name, "Remove tags", &[("tags", &instance.tags.join(" "))]);
     let project = html! {
@@ -186,7 +186,7 @@ fn about(visit: &PageRequest, instance: &InstanceInfo, exports: &[ExportInfo]) -
     ])
 }
 
-fn restarts(restart: &RestartInfo) -> Markup {
+fn restarts(restart: &RestartInfo) -> Html {
     html! {
         (counted(restart.attempts, "attempt"))
         @if let Some(when) = fields::next_attempt(restart) { ", the next " (when) }
@@ -196,7 +196,7 @@ fn restarts(restart: &RestartInfo) -> Markup {
     }
 }
 
-fn snapshots(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+fn snapshots(visit: &PageRequest, instance: &InstanceInfo) -> Html {
     if instance.snapshots.is_empty() {
         return html! {};
     }

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{fields, words::text::size};
 use muster_core::status::InstanceStatus;
 use muster_host::lock;
@@ -53,7 +53,7 @@ impl<'a> Row<'a> {
         self.instance.disks.iter().map(|disk| disk.size_mib).sum()
     }
 
-    fn name_cell(&self) -> Markup {
+    fn name_cell(&self) -> Html {
         let name = &self.instance.name;
         html! {
             div .switch {
@@ -63,7 +63,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    fn tags_cell(&self) -> Markup {
+    fn tags_cell(&self) -> Html {
         let (shown, others) = self.instance.tags.split_at(self.instance.tags.len().min(ITEMS_MAX));
         html! { (tags(shown).unwrap_or_default()) @if !others.is_empty() { small title=(others.join(" ")) { "+" (others.len()) } } }
     }
@@ -190,7 +190,7 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
     Ok(Page::live("Instances", Tab::INSTANCES, parts))
 }
 
-fn filters(visit: &PageRequest) -> Markup {
+fn filters(visit: &PageRequest) -> Html {
     html! {
         select name="status" aria-label="Status" {
             @for (value, label) in STATUSES { option value=(value) selected[visit.value("status") == value] { (label) } }
@@ -201,7 +201,7 @@ fn filters(visit: &PageRequest) -> Markup {
     }
 }
 
-fn selection_form(visit: &PageRequest) -> Markup {
+fn selection_form(visit: &PageRequest) -> Html {
     html! {
         form #selection .actions method="get" {
             label .switch { input #select-all type="checkbox" hidden; span #selected { "Selection" } }

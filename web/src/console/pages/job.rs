@@ -1,6 +1,6 @@
 //! The page of a single job: its progress, the results of its hook scripts, and the reasons for a denial.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::{
     denial::place_text,
     error_kind, is_deferred, level,
@@ -68,7 +68,7 @@ pub(super) async fn cancel_page(visit: &PageRequest, id: &str) -> Result<Page, R
     Ok(Page::still(format!("Cancel job {id}"), Tab::JOBS, content))
 }
 
-fn state(visit: &PageRequest, job: &Job) -> Markup {
+fn state(visit: &PageRequest, job: &Job) -> Html {
     let id = job.id;
     html! {
         div .title {
@@ -99,7 +99,7 @@ fn state(visit: &PageRequest, job: &Job) -> Markup {
 }
 
 /// Renders the job that a form has submitted, at the top of the page to which the form returned.
-pub(super) async fn banner(visit: &PageRequest, id: &str) -> Markup {
+pub(super) async fn banner(visit: &PageRequest, id: &str) -> Html {
     let Ok(job) = visit.data.job(id).await else { return html! {} };
     let warnings = job.log.iter().filter(|line| line.level() == LogLevel::Warning && !line.is_detail);
     html! {
@@ -114,7 +114,7 @@ pub(super) async fn banner(visit: &PageRequest, id: &str) -> Markup {
 }
 
 /// Renders the bar of a long step, with the amount, the rate and the time left of a copy.
-fn progress(step: &StepProgress) -> Markup {
+fn progress(step: &StepProgress) -> Html {
     html! {
         @if let Some(percent) = step.percent {
             p {
@@ -132,7 +132,7 @@ fn waits_for(job: &Job) -> Option<u64> {
 }
 
 /// Everybody who said no, with what he wrote.
-fn denial(job: &Job) -> Markup {
+fn denial(job: &Job) -> Html {
     let Some(error) = &job.error else { return html! {} };
     html! {
         @for objection in merged(&error.objections) {
@@ -145,7 +145,7 @@ fn denial(job: &Job) -> Markup {
 }
 
 /// What a script wrote comes first: it is meant for people.
-fn why(objection: &Objection) -> Markup {
+fn why(objection: &Objection) -> Html {
     let reason = visible_line(objection.reason.as_deref().unwrap_or_default());
     let Some(script) = &objection.script else {
         return html! { p { (reason) } p .more { (objection.node) } };
@@ -163,7 +163,7 @@ fn why(objection: &Objection) -> Markup {
     }
 }
 
-fn log(job: &Job) -> Markup {
+fn log(job: &Job) -> Html {
     // The job's own error stands above.
     let error = job.error.as_ref().map(|error| format!("{}: {}", error_kind(error.kind()), error.message));
     let is_shown = |line: &&LogLine| {
@@ -183,7 +183,7 @@ fn log(job: &Job) -> Markup {
 }
 
 /// What it works on, if that has a page.
-fn object(job: &Job) -> Option<Markup> {
+fn object(job: &Job) -> Option<Html> {
     let (operation, name) = job.summary.strip_suffix(')')?.split_once('(')?;
     let pages = [
         ("INSTANCE", "instances"),
@@ -198,7 +198,7 @@ fn object(job: &Job) -> Option<Markup> {
     pages.into_iter().find(|(word, _)| has_page && operation.contains(word)).map(|(_, kind)| link(kind, name))
 }
 
-fn about(job: &Job) -> Markup {
+fn about(job: &Job) -> Html {
     let took = job.started_ms.zip(job.ended_ms).map(|(start, end)| end.saturating_sub(start));
     let jobs = |ids: &[u64]| {
         (!ids.is_empty()).then(|| html! { @for id in ids { (link("jobs", &id.to_string())) " " } })

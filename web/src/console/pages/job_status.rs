@@ -1,6 +1,6 @@
 //! A job's status in words, and the buttons that it allows: for its own page and for lists.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::{
     denial::end_without_title,
     error_kind, is_deferred, status,
@@ -25,7 +25,7 @@ fn mood(job: &Job) -> Severity {
 }
 
 /// Renders its status, with denials, refusals and deferrals named as such.
-pub(super) fn outcome(job: &Job) -> Markup {
+pub(super) fn outcome(job: &Job) -> Html {
     if is_deferred(job) {
         return badge(Severity::Warning, "deferred");
     }
@@ -78,7 +78,7 @@ pub(super) fn script_words(job: &Job) -> Option<String> {
         .find(|line| !line.trim().is_empty())
 }
 
-pub(super) fn buttons(visit: &PageRequest, job: &Job) -> Markup {
+pub(super) fn buttons(visit: &PageRequest, job: &Job) -> Html {
     let (visit, id) = (&visit.within(&job.project), job.id.to_string());
     html! {
         @if visit.may_change() && is_deferred(job) {

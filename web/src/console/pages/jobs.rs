@@ -1,6 +1,6 @@
 //! Lists of jobs: all of them, those of one batch, and those that a hook has deferred.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::{is_deferred, status, text::counted};
 use muster_proto::v1::{FindJobsRequest, Job, JobStatus};
 
@@ -67,18 +67,18 @@ const DEFERRED: List<'static, Job> = List {
     ..LIST
 };
 
-fn job_link(job: &Job) -> Markup {
+fn job_link(job: &Job) -> Html {
     let title = capitalized(&job_title(job));
     html! { span .name { span .more { (job.id) } " " a href={ "/console/jobs/" (job.id) } { (title) } } }
 }
 
-fn details(job: &Job) -> Markup {
+fn details(job: &Job) -> Html {
     let outcome =
         script_words(job).map_or_else(|| sentence(job), |words| format!("{}. “{words}”", sentence(job)));
     html! { (message(&words::request(&job.parameters))) (message(&outcome)) }
 }
 
-fn deferral_times(job: &Job) -> Markup {
+fn deferral_times(job: &Job) -> Html {
     html! {
         @if let Some(it) = &job.deferral {
             div .name { "next try " (moment(it.retry_ms)) br; "fails at " (moment(it.deadline_ms)) }
@@ -87,7 +87,7 @@ fn deferral_times(job: &Job) -> Markup {
 }
 
 /// Renders a few jobs as a part of another page.
-pub(super) fn rows<'a>(jobs: impl IntoIterator<Item = &'a Job>) -> Markup {
+pub(super) fn rows<'a>(jobs: impl IntoIterator<Item = &'a Job>) -> Html {
     let row = |job| [job_link(job), outcome(job), details(job), name(who(job).0), moment(job.submitted_ms)];
     table(["Job", "Status", "Details", "Submitted by", "Submitted (UTC)"], jobs.into_iter().map(row))
 }

@@ -1,6 +1,6 @@
 //! The maintenance page: the roll, automatic restarts and recovery, and the nodes that are out of service.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::ask;
 use muster_proto::v1::{GetWatcherRequest, NodeInfo, WatcherInfo};
 
@@ -36,7 +36,7 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     Ok(Page::live("Maintenance", Tab::MAINTENANCE, parts))
 }
 
-fn roll(visit: &PageRequest) -> Markup {
+fn roll(visit: &PageRequest) -> Html {
     const HEADING: &str = "Rolling maintenance";
     let Some(roll) = &visit.data.cluster.roll else {
         let about = html! {
@@ -64,7 +64,7 @@ fn roll(visit: &PageRequest) -> Markup {
     section(HEADING, buttons, html! { (about) (ABORT_ROLL.admin_note(visit)) })
 }
 
-fn watcher(visit: &PageRequest, state: &WatcherInfo) -> Markup {
+fn watcher(visit: &PageRequest, state: &WatcherInfo) -> Html {
     let is_held = state.paused_until_ms.is_some() || state.recovery_suspended;
     let (minutes, label) = if is_held { (0, "Continue") } else { (60, "Pause for an hour") };
     let button = html! {

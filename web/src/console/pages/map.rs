@@ -5,7 +5,7 @@ use std::{
     collections::{HashMap, HashSet},
 };
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::size;
 use muster_core::verify::VerifyCode;
 use muster_proto::v1::{ClusterInfo, InstanceInfo, NodeInfo, VerifyFinding};
@@ -43,7 +43,7 @@ pub(super) fn render(
     nodes: &[NodeInfo],
     instances: Option<&[InstanceInfo]>,
     findings: &[&VerifyFinding],
-) -> Markup {
+) -> Html {
     let failing: HashSet<_> = findings
         .iter()
         .filter(|it| it.code == VerifyCode::NodeNPlusOne.as_str())
@@ -122,7 +122,7 @@ impl<'a> Bar<'a> {
         badges
     }
 
-    fn render(&self, scale: u64, instances: Markup) -> Markup {
+    fn render(&self, scale: u64, instances: Html) -> Html {
         let (reserve, limit) = (self.node.reserved_memory_mib, percent(self.limit.unwrap_or(0), scale));
         html! {
             div .bar {
@@ -140,7 +140,7 @@ impl<'a> Bar<'a> {
         }
     }
 
-    fn labelled(&self, scale: u64) -> Markup {
+    fn labelled(&self, scale: u64) -> Html {
         html! {
             @for (offset, instance) in &self.instances {
                 @let (severity, status) = status::of_instance(instance);
@@ -156,7 +156,7 @@ impl<'a> Bar<'a> {
     }
 
     /// Draws all instances as one block, in the colour of the node.
-    fn total(&self, scale: u64) -> Markup {
+    fn total(&self, scale: u64) -> Html {
         html! { rect class={ "as-" (status::of_node(self.node).0.class()) } width=(percent(self.used, scale)) height="100%" {} }
     }
 }
@@ -180,8 +180,8 @@ mod tests {
         let instances = [(90, false), (390, false), (999, true)].map(|(memory_mib, admin_offline)| {
             InstanceInfo { memory_mib, admin_offline, ..Default::default() }
         });
-        assert!(!render(&[node(300)], Some(&instances), &[]).0.contains("at risk"));
-        let html = render(&[node(500)], Some(&instances), &[]).0;
+        assert!(!render(&[node(300)], Some(&instances), &[]).into_string().contains("at risk"));
+        let html = render(&[node(500)], Some(&instances), &[]).into_string();
         for part in [
             r#"x="0.00%" width="40.00%""#,
             r#"x="40.00%" width="10.00%""#,
@@ -191,7 +191,7 @@ mod tests {
         ] {
             assert!(html.contains(part), "{part}: {html}");
         }
-        let large = render(&[node(0)], None, &[]).0;
+        let large = render(&[node(0)], None, &[]).into_string();
         assert!(large.contains(r#"width="62.50%""#), "{large}");
     }
 }

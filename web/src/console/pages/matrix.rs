@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::{
     scripts::{merged_reports, outcome_cell, outcome_text, passed, remark},
     text::{counted, duration, visible_line},
@@ -83,7 +83,7 @@ enum Cell<'a> {
 }
 
 /// A phase of a job's hooks; empty for one that has not begun, or in which there was nothing to run.
-pub(crate) fn phase(job: &Job, phase: HookPhase) -> Markup {
+pub(crate) fn phase(job: &Job, phase: HookPhase) -> Html {
     let (reports, nodes, title) = match phase {
         HookPhase::Pre => (&job.pre, &job.pre_nodes, "Pre hooks"),
         HookPhase::Post => (&job.post, &job.post_nodes, "Post hooks"),
@@ -123,7 +123,7 @@ pub(crate) fn phase(job: &Job, phase: HookPhase) -> Markup {
     }
 }
 
-fn cell(job: &Job, phase: HookPhase, row: &Row<'_>, name: &str) -> Markup {
+fn cell(job: &Job, phase: HookPhase, row: &Row<'_>, name: &str) -> Html {
     let Some(cell) = row.cell(name) else {
         return html! { td .none { @if row.remark.is_empty() { "not installed" } @else { "–" } } };
     };

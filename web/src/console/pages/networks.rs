@@ -1,6 +1,6 @@
 //! The network list and the page of a single network.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_proto::v1::{NetworkInfo, NetworkInstance};
 
 use crate::{
@@ -42,12 +42,12 @@ const NICS: List<'static, NetworkInstance> = List {
     found_by: |it| [&it.name, it.ip()].join(" "),
 };
 
-fn addresses(network: &NetworkInfo) -> Markup {
+fn addresses(network: &NetworkInfo) -> Html {
     let (all, free) = (network.pool_count, network.free_count);
     html! { span .usage { meter max=(all) high=(all * 4 / 5) optimum="0" value=(all.saturating_sub(free)) {} span { (free) " of " (all) " free" } } }
 }
 
-fn groups(network: &NetworkInfo) -> Markup {
+fn groups(network: &NetworkInfo) -> Html {
     if network.groups.is_empty() {
         return badge(Severity::Warning, "not connected");
     }

@@ -1,6 +1,6 @@
 //! The node list and the page of a single node.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{
     fields::{self, disk_space, node_report},
     words::text::{size, visible_line},
@@ -70,7 +70,7 @@ fn status_text(node: &NodeInfo) -> String {
     format!("{}{}", of_node(node).1, if node.starvation.is_empty() { "" } else { ", overloaded" })
 }
 
-fn badges(node: &NodeInfo) -> Markup {
+fn badges(node: &NodeInfo) -> Html {
     if node.starvation.is_empty() { node_badge(node) } else { badge(Severity::Warning, &status_text(node)) }
 }
 
@@ -78,15 +78,15 @@ fn or_unknown(value: Option<String>) -> String {
     value.unwrap_or_else(|| "unknown".to_owned())
 }
 
-fn cpu_use(node: &NodeInfo) -> Markup {
+fn cpu_use(node: &NodeInfo) -> Html {
     name(or_unknown(node.load.and_then(|it| Some(load(it.cpu_permille?.into())))))
 }
 
-fn load_average(node: &NodeInfo) -> Markup {
+fn load_average(node: &NodeInfo) -> Html {
     name(or_unknown(fields::load_average(node).map(|average| format!("{average:.1}"))))
 }
 
-fn pressures(node: &NodeInfo) -> Option<Markup> {
+fn pressures(node: &NodeInfo) -> Option<Html> {
     let measured = node.load?;
     let parts = fields::PRESSURES.map(|(_, resource, of)| {
         format!("{resource} {}", or_unknown(of(measured).map(|it| load(it.permille.into()))))
@@ -95,12 +95,12 @@ fn pressures(node: &NodeInfo) -> Option<Markup> {
 }
 
 /// Renders the assigned vCPUs, and their limit if it is known.
-fn vcpus(node: &NodeInfo) -> Markup {
+fn vcpus(node: &NodeInfo) -> Html {
     let limit = node.commit_limit.map(|limit| format!(" of {}", limit.vcpus)).unwrap_or_default();
     node.committed.map(|it| name(format!("{}{limit}", it.vcpus))).unwrap_or_default()
 }
 
-fn instance_table(instances: &[InstanceInfo]) -> Markup {
+fn instance_table(instances: &[InstanceInfo]) -> Html {
     let row = |it: &InstanceInfo| {
         [
             link("instances", &it.name),
@@ -116,11 +116,11 @@ fn instance_table(instances: &[InstanceInfo]) -> Markup {
     table(titles, instances.iter().map(row))
 }
 
-fn memory(state: &NodeState) -> Markup {
+fn memory(state: &NodeState) -> Html {
     usage(state.memory_total_mib.saturating_sub(state.memory_free_mib), state.memory_total_mib)
 }
 
-fn disk(space: DiskSpace) -> Markup {
+fn disk(space: DiskSpace) -> Html {
     usage(space.total_mib.saturating_sub(space.free_mib), space.total_mib)
 }
 
@@ -144,11 +144,11 @@ pub(super) async fn page(visit: &PageRequest, name: &str) -> Result<Page, Refusa
     Ok(Page::live(node.name, Tab::NODES, parts))
 }
 
-pub(super) fn buttons(visit: &PageRequest, node: &NodeInfo) -> Markup {
+pub(super) fn buttons(visit: &PageRequest, node: &NodeInfo) -> Html {
     html! { @for action in offered(node) { (action.button(visit, &node.name)) } }
 }
 
-fn head(visit: &PageRequest, node: &NodeInfo) -> Markup {
+fn head(visit: &PageRequest, node: &NodeInfo) -> Html {
     html! {
         (title(&node.name, badges(node)))
         @for finding in &node.starvation { p .error { (capitalized(finding)) "." } }
@@ -160,7 +160,7 @@ fn head(visit: &PageRequest, node: &NodeInfo) -> Markup {
     }
 }
 
-fn about(node: &NodeInfo) -> Markup {
+fn about(node: &NodeInfo) -> Html {
     let said = node.state.as_ref();
     let secondary = Some(&node.secondary_ip).filter(|ip| **ip != node.primary_ip);
     facts(vec![

@@ -1,6 +1,6 @@
 //! The targets of notifications, with the state of their deliveries.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::counted;
 use muster_proto::v1::TargetInfo;
 
@@ -28,7 +28,7 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     Ok(Page::live("Notifications", Tab::PROBLEMS, vec![("targets", content)]))
 }
 
-fn row(target: &TargetInfo) -> [Markup; 6] {
+fn row(target: &TargetInfo) -> [Html; 6] {
     let state = match (target.failures, target.delivered_ms) {
         (0, _) if !target.error.is_empty() => badge(Severity::Bad, "refused a message"),
         (0, None) => badge(Severity::Off, "nothing sent yet"),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{Master, ask, words::text::counted};
 use muster_host::wall_clock_ms;
 use muster_proto::v1::{
@@ -87,7 +87,7 @@ fn active_and_failed(jobs: &[Job]) -> (Vec<&Job>, Vec<&Job>) {
     (jobs.iter().filter(|job| job.ended_ms.is_none()).collect(), failed.collect())
 }
 
-fn some_jobs(heading: &str, all: &[&Job], rows_max: usize) -> Markup {
+fn some_jobs(heading: &str, all: &[&Job], rows_max: usize) -> Html {
     let more = html! { @if all.len() > rows_max { a href=(Tab::JOBS.path) { (all.len() - rows_max) " more in the job list" } } };
     html! { @if !all.is_empty() { (section(heading, more, jobs::rows(all.iter().copied().take(rows_max)))) } }
 }
@@ -97,7 +97,7 @@ async fn pending(visit: &PageRequest) -> Result<Vec<PendingNode>, Refusal> {
     Ok(ask(&visit.data.master, list).await?.nodes)
 }
 
-fn counts(status: &ClusterStatus, nodes: &[NodeInfo], jobs: usize) -> Markup {
+fn counts(status: &ClusterStatus, nodes: &[NodeInfo], jobs: usize) -> Html {
     let count = |prefix| -> u32 {
         status.instances.iter().filter(|(status, _)| status.starts_with(prefix)).map(|(_, count)| count).sum()
     };
@@ -120,7 +120,7 @@ fn counts(status: &ClusterStatus, nodes: &[NodeInfo], jobs: usize) -> Markup {
     }
 }
 
-fn nodes_tile(capacity: Option<&ClusterCapacity>, nodes: &[NodeInfo]) -> Markup {
+fn nodes_tile(capacity: Option<&ClusterCapacity>, nodes: &[NodeInfo]) -> Html {
     let mut others: BTreeMap<&str, (Severity, usize)> = BTreeMap::new();
     for (severity, words) in nodes.iter().map(status::of_node).filter(|it| it.0 != Severity::Good) {
         others.entry(words).or_insert((severity, 0)).1 += 1;
@@ -143,7 +143,7 @@ fn nodes_tile(capacity: Option<&ClusterCapacity>, nodes: &[NodeInfo]) -> Markup 
     }
 }
 
-fn waiting(pending: &[PendingNode]) -> Markup {
+fn waiting(pending: &[PendingNode]) -> Html {
     html! {
         @if !pending.is_empty() {
             h2 { "Join requests" }

@@ -1,6 +1,6 @@
 //! The list of storage pools and the page of a single pool.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::{counted, size};
 use muster_core::storage::PoolName;
 use muster_proto::v1::{PoolInfo, PoolReport, StoragePool};
@@ -9,8 +9,8 @@ use crate::console::{
     actions::storage::{ADD_POOL, REMOVE_POOL},
     request::PageRequest,
     ui::{
-        Column, List, Order, Page, Severity, Tab, badge, facts, link, links, loaded, message, name, section,
-        table, text, title, usage,
+        Column, List, Order, Page, Severity, Tab, badge, facts, is_empty, link, links, loaded, message, name,
+        section, table, text, title, usage,
     },
 };
 
@@ -44,18 +44,18 @@ fn remarks(report: &PoolReport) -> String {
     Vec::from_iter(failure(report).into_iter().chain(&report.warnings).map(String::as_str)).join("; ")
 }
 
-fn space<'a>(reports: impl IntoIterator<Item = &'a PoolReport>) -> Markup {
+fn space<'a>(reports: impl IntoIterator<Item = &'a PoolReport>) -> Html {
     let sizes = reports.into_iter().filter_map(|it| it.space.as_ref()).map(|it| (it.total_mib, it.free_mib));
     let sums = sizes.reduce(|sum, it| (sum.0.saturating_add(it.0), sum.1.saturating_add(it.1)));
     sums.map(|(total, free)| usage(total.saturating_sub(free), total)).unwrap_or_default()
 }
 
 /// Adds up the nodes' space. All nodes report the same space of a shared pool.
-fn total_space(pool: &PoolInfo) -> Markup {
+fn total_space(pool: &PoolInfo) -> Html {
     space(pool.reports.iter().filter(|it| it.space.is_some()).take(if pool.shared { 1 } else { usize::MAX }))
 }
 
-fn health(pool: &PoolInfo) -> Markup {
+fn health(pool: &PoolInfo) -> Html {
     match pool.reports.iter().filter_map(failure).count() {
         0 if pool.reports.is_empty() => badge(Severity::Off, "on no node"),
         0 if pool.reports.iter().any(|it| !it.warnings.is_empty()) => badge(Severity::Warning, "warnings"),
@@ -64,7 +64,7 @@ fn health(pool: &PoolInfo) -> Markup {
     }
 }
 
-fn kind(info: &PoolInfo, pool: &StoragePool) -> Markup {
+fn kind(info: &PoolInfo, pool: &StoragePool) -> Html {
     name(format!("{}, {}", pool.kind, if info.shared { "shared" } else { "local" }))
 }
 
@@ -109,7 +109,7 @@ pub(super) async fn page(visit: &PageRequest, wanted: &str) -> Page {
     Page::live(wanted, Tab::POOLS, vec![("content", content)])
 }
 
-fn details(visit: &PageRequest, info: &PoolInfo, pool: &StoragePool) -> Markup {
+fn details(visit: &PageRequest, info: &PoolInfo, pool: &StoragePool) -> Html {
     if visit.roles().is_confined() {
         let about =
             facts(vec![("Kind", Some(kind(info, pool))), ("Instances", links("instances", &info.instances))]);
@@ -119,7 +119,7 @@ fn details(visit: &PageRequest, info: &PoolInfo, pool: &StoragePool) -> Markup {
         info.instances.is_empty() && PoolName::parse(&pool.name).is_ok_and(|it| !it.is_built_in());
     let mut about = vec![
         ("Kind", Some(kind(info, pool))),
-        ("Space", Some(total_space(info)).filter(|it| !it.0.is_empty())),
+        ("Space", Some(total_space(info)).filter(|space| !is_empty(space))),
         ("Assigned to disks", text(size(info.committed_mib))),
         ("Default for", text(info.default_for.join(", "))),
         ("Node groups", text(info.groups.join(", ")).or(text("all"))),

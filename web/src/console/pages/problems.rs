@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::counted;
 use muster_core::verify::VerifyCode;
 use muster_host::wall_clock_ms;
@@ -43,7 +43,7 @@ impl Entry<'_> {
             && self.problem.silenced_until_ms.is_none()
     }
 
-    pub(super) fn state(&self) -> Markup {
+    pub(super) fn state(&self) -> Html {
         match self.problem.silenced_until_ms {
             _ if self.needs_attention() => severity(self.finding),
             _ if self.is_clearing() => badge(Severity::Good, "clearing"),
@@ -52,7 +52,7 @@ impl Entry<'_> {
         }
     }
 
-    fn description(&self) -> Markup {
+    fn description(&self) -> Html {
         html! {
             (description(self.finding))
             @if let Some(cause) = self.cause { small { "Caused by " (object(cause)) ": " (cause.title) } }
@@ -80,7 +80,7 @@ pub(super) fn with_consequences(status: &ClusterStatus) -> Vec<Entry<'_>> {
 }
 
 /// Renders the number of problems that need attention.
-pub(super) fn health(status: &ClusterStatus) -> Markup {
+pub(super) fn health(status: &ClusterStatus) -> Html {
     let all = entries(status);
     let count = |error| all.iter().filter(|it| it.needs_attention() && it.finding.error == error).count();
     let silenced =
@@ -98,11 +98,11 @@ pub(super) fn health(status: &ClusterStatus) -> Markup {
     badge(mood, &text)
 }
 
-pub(super) fn severity(finding: &VerifyFinding) -> Markup {
+pub(super) fn severity(finding: &VerifyFinding) -> Html {
     if finding.error { badge(Severity::Bad, "error") } else { badge(Severity::Warning, "warning") }
 }
 
-pub(super) fn object(finding: &VerifyFinding) -> Markup {
+pub(super) fn object(finding: &VerifyFinding) -> Html {
     match finding.object_type.as_str() {
         "node" => link("nodes", &finding.object),
         "instance" => link("instances", &finding.object),
@@ -110,15 +110,15 @@ pub(super) fn object(finding: &VerifyFinding) -> Markup {
     }
 }
 
-pub(super) fn text(finding: &VerifyFinding) -> Markup {
+pub(super) fn text(finding: &VerifyFinding) -> Html {
     message(&words::finding(&finding.text))
 }
 
-fn description(finding: &VerifyFinding) -> Markup {
+fn description(finding: &VerifyFinding) -> Html {
     html! { b title=(finding.code) { (finding.title) } " " (text(finding)) " " }
 }
 
-fn fixes(visit: &PageRequest, finding: &VerifyFinding) -> Markup {
+fn fixes(visit: &PageRequest, finding: &VerifyFinding) -> Html {
     html! { (remedies::button(visit, finding)) (remedies::group_button(visit, &[finding])) }
 }
 
@@ -171,7 +171,7 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     Ok(Page::live("Problems", Tab::PROBLEMS, parts))
 }
 
-fn head(visit: &PageRequest, status: &ClusterStatus) -> Markup {
+fn head(visit: &PageRequest, status: &ClusterStatus) -> Html {
     let targets = html! { @if Tab::NOTIFICATIONS.is_open_to(visit.roles()) { a .button href=(Tab::NOTIFICATIONS.path) { "Notifications" } } };
     html! {
         // The badge does not count what only a full check finds.
@@ -186,7 +186,7 @@ fn head(visit: &PageRequest, status: &ClusterStatus) -> Markup {
 }
 
 /// Renders the findings that the list of problems lacks.
-fn full_check(visit: &PageRequest, check: &FullCheck, known: &[Entry<'_>]) -> Markup {
+fn full_check(visit: &PageRequest, check: &FullCheck, known: &[Entry<'_>]) -> Html {
     let present = known.iter().filter(|it| !it.is_clearing()).map(|it| it.finding);
     let texts = HashMap::<_, _>::from_iter(present.map(|it| ((&it.code, &it.object), &it.text)));
     let found = &check.found;

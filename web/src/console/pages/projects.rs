@@ -1,6 +1,6 @@
 //! The project list and the page of a single project, with the use of their quotas.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::{size, visible_line};
 use muster_proto::v1::{ProjectAmounts, ProjectInfo};
 
@@ -39,7 +39,7 @@ impl Resource {
         project.used.and_then(self.amount).unwrap_or(0)
     }
 
-    fn render(&self, project: &ProjectInfo) -> Markup {
+    fn render(&self, project: &ProjectInfo) -> Html {
         let used = self.used(project);
         html! {
             span .usage {
@@ -87,7 +87,7 @@ pub(super) async fn list(visit: &PageRequest) -> Result<Page, Refusal> {
     ))
 }
 
-fn quota(project: &ProjectInfo) -> Markup {
+fn quota(project: &ProjectInfo) -> Html {
     html! {
         @if !project.description.is_empty() { p .more { (visible_line(&project.description)) } }
         @let stored = [IMAGES, BACKUPS].into_iter().filter(|it| it.used(project) > 0 || project.quota.and_then(it.amount).is_some());
@@ -95,7 +95,7 @@ fn quota(project: &ProjectInfo) -> Markup {
     }
 }
 
-fn instance_links(visit: &PageRequest, project: &str) -> Markup {
+fn instance_links(visit: &PageRequest, project: &str) -> Html {
     let which = &[("project", project)];
     html! {
         (CREATE.button_with(&visit.within(project), "", CREATE.title, which))
@@ -104,7 +104,7 @@ fn instance_links(visit: &PageRequest, project: &str) -> Markup {
 }
 
 /// Renders a project as a section of the overview.
-pub(super) fn summary(visit: &PageRequest, project: &ProjectInfo) -> Markup {
+pub(super) fn summary(visit: &PageRequest, project: &ProjectInfo) -> Html {
     html! {
         div .heading { h2 { "Project " (link("projects", &project.name)) } (instance_links(visit, &project.name)) }
         (quota(project))

@@ -1,6 +1,6 @@
 //! The buttons that fix problems. Titles and advice come from the master.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_core::verify::{GuestCondition, VerifyCode};
 use muster_proto::v1::VerifyFinding;
 
@@ -99,7 +99,7 @@ fn fix(finding: &VerifyFinding) -> Fix {
 }
 
 /// Renders the fix for one finding.
-pub(super) fn button(visit: &PageRequest, finding: &VerifyFinding) -> Markup {
+pub(super) fn button(visit: &PageRequest, finding: &VerifyFinding) -> Html {
     let visit = &visit.within(&finding.project);
     match fix(finding) {
         Fix::Run(action)
@@ -119,7 +119,7 @@ pub(super) fn button(visit: &PageRequest, finding: &VerifyFinding) -> Markup {
 }
 
 /// Renders the fix for all findings of one kind.
-pub(super) fn group_button(visit: &PageRequest, findings: &[&VerifyFinding]) -> Markup {
+pub(super) fn group_button(visit: &PageRequest, findings: &[&VerifyFinding]) -> Html {
     let visit = &visit.on_cluster();
     match findings.first().map_or(Fix::Manual, |it| fix(it)) {
         Fix::Run(action)

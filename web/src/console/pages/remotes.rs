@@ -1,6 +1,6 @@
 //! The off-site parts of the backup pages: the remotes, the standby instances, and an instance's backups on one.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::{counted, size};
 use muster_core::text::duration;
 use muster_proto::v1::{OffsiteStatus, StandbyInfo};
@@ -23,7 +23,7 @@ const FAILED_ROWS_MAX: usize = 20;
 const STANDBY_ROWS_MAX: usize = 100;
 
 /// Shows the remotes, and the uploads and drills that need attention.
-pub(super) fn render(visit: &PageRequest, offsite: &OffsiteStatus) -> Markup {
+pub(super) fn render(visit: &PageRequest, offsite: &OffsiteStatus) -> Html {
     let remotes = offsite.remotes.iter().filter_map(|remote| {
         let it = remote.settings.as_ref()?;
         let keeps = match it.append_only() {
@@ -64,7 +64,7 @@ pub(super) fn render(visit: &PageRequest, offsite: &OffsiteStatus) -> Markup {
 }
 
 /// Shows the standby instances with the oldest data.
-fn standbys(all: &[StandbyInfo]) -> Markup {
+fn standbys(all: &[StandbyInfo]) -> Html {
     let mut oldest = Vec::from_iter(all);
     oldest.sort_by_key(|it| (it.status == "skipped", it.state.as_ref().map(|held| held.data_ms)));
     let rows = oldest.into_iter().take(STANDBY_ROWS_MAX).map(|it| {
@@ -88,7 +88,7 @@ fn standbys(all: &[StandbyInfo]) -> Markup {
 }
 
 /// Renders the backups of an instance on the remote that the URL names, and links to the other remotes.
-pub(super) async fn backups(visit: &PageRequest, instance: &str) -> Result<Markup, Refusal> {
+pub(super) async fn backups(visit: &PageRequest, instance: &str) -> Result<Html, Refusal> {
     let remotes = visit.data.offsite().await?.remotes;
     if remotes.is_empty() || !visit.may_change() {
         return Ok(html! {});

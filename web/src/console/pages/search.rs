@@ -1,6 +1,6 @@
 //! The results of the search box. Each kind of object is queried with the user's own credential.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_core::search::Search;
 use muster_proto::v1::{FindJobsRequest, InstanceInfo};
 
@@ -9,7 +9,9 @@ use crate::{
     answer::Refusal,
     console::{
         request::{PageRequest, address},
-        ui::{Page, Tab, error, link, message, name, section, status, table, tags, words::job_title},
+        ui::{
+            Page, Tab, error, is_empty, link, message, name, section, status, table, tags, words::job_title,
+        },
     },
 };
 
@@ -34,18 +36,18 @@ pub(super) async fn page(visit: &PageRequest) -> Result<Page, Refusal> {
     let found = <[_; 4]>::from(found).map(|part| part.unwrap_or_else(|why| error(&why.explain)));
     let content = html! {
         h1 { "Results for “" (text) "”" }
-        @if found.iter().all(|part| part.0.is_empty()) { p .empty { "Nothing matches all of these words." } }
+        @if found.iter().all(is_empty) { p .empty { "Nothing matches all of these words." } }
         @for part in found { (part) }
     };
     Ok(Page::still("Search", Tab::SEARCH, content))
 }
 
-fn results(heading: &str, total: usize, rows: Markup) -> Markup {
+fn results(heading: &str, total: usize, rows: Html) -> Html {
     let more = html! { @if total > ROWS_MAX { small { "The first " (ROWS_MAX) " of " (total) ". Add a word to narrow the search." } } };
     html! { @if total > 0 { (section(heading, more, rows)) } }
 }
 
-async fn instances(visit: &PageRequest, search: &Search) -> Result<Markup, Refusal> {
+async fn instances(visit: &PageRequest, search: &Search) -> Result<Html, Refusal> {
     let found = visit.data.find_instances(visit.value("find")).await?;
     let row = |it: &InstanceInfo| {
         [
@@ -62,7 +64,7 @@ async fn instances(visit: &PageRequest, search: &Search) -> Result<Markup, Refus
     Ok(results("Instances", found.total.try_into().unwrap_or(usize::MAX), rows))
 }
 
-async fn nodes(visit: &PageRequest, search: &Search) -> Result<Markup, Refusal> {
+async fn nodes(visit: &PageRequest, search: &Search) -> Result<Html, Refusal> {
     if !Tab::NODES.is_open_to(visit.roles()) {
         return Ok(html! {});
     }
@@ -78,12 +80,12 @@ async fn nodes(visit: &PageRequest, search: &Search) -> Result<Markup, Refusal> 
 }
 
 /// Searches the kinds of which a cluster has few.
-async fn others(visit: &PageRequest, search: &Search) -> Result<Markup, Refusal> {
+async fn others(visit: &PageRequest, search: &Search) -> Result<Html, Refusal> {
     let data = &visit.data;
     let (networks, projects, oses) =
         tokio::try_join!(data.networks(), data.projects(), data.oses_of_master())?;
     let mut rows = Vec::new();
-    let mut add = |kind: &str, own: &str, link: Markup, details: &str| {
+    let mut add = |kind: &str, own: &str, link: Html, details: &str| {
         if search.matches([own, details]) {
             rows.push([link, name(kind), message(details)]);
         }
@@ -106,7 +108,7 @@ async fn others(visit: &PageRequest, search: &Search) -> Result<Markup, Refusal>
     ))
 }
 
-async fn found_jobs(visit: &PageRequest, search: &Search) -> Result<Markup, Refusal> {
+async fn found_jobs(visit: &PageRequest, search: &Search) -> Result<Html, Refusal> {
     let mut found = visit.data.jobs(FindJobsRequest::default()).await?;
     let number = visit.value("find").parse().ok();
     if let Some(id) = number.filter(|id| found.iter().all(|job| job.id != *id)) {

@@ -1,6 +1,6 @@
 //! The list of silences, and the form that adds one.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_core::verify::VerifyCode;
 use muster_proto::v1::Silence;
 
@@ -21,7 +21,7 @@ fn kind(code: &str) -> &str {
 }
 
 /// Renders the link to the form. A consequence is silenced with its cause.
-pub(super) fn button(visit: &PageRequest, entry: &Entry<'_>) -> Markup {
+pub(super) fn button(visit: &PageRequest, entry: &Entry<'_>) -> Html {
     let it = entry.finding;
     let values = [("code", it.code.as_str()), ("object_type", &it.object_type), ("object", &it.object)];
     html! {
@@ -31,7 +31,7 @@ pub(super) fn button(visit: &PageRequest, entry: &Entry<'_>) -> Markup {
     }
 }
 
-pub(super) fn list(visit: &PageRequest, silences: &[Silence]) -> Markup {
+pub(super) fn list(visit: &PageRequest, silences: &[Silence]) -> Html {
     let rows = silences.iter().map(|it| {
         let end = html! {
             @if visit.on_cluster().may_change() {

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{
     fields::{self, byte_count},
     words::text::duration,
@@ -38,7 +38,7 @@ pub(super) fn uptime(instance: &InstanceInfo) -> Option<String> {
 }
 
 /// Renders a guest's wait for a CPU, marked if it is starved.
-pub(super) fn cpu_wait(instance: &InstanceInfo) -> Option<Markup> {
+pub(super) fn cpu_wait(instance: &InstanceInfo) -> Option<Html> {
     let wait = load(fields::cpu_wait(instance)?.into());
     Some(html! { (wait) @if fields::is_starved(instance) { " " (badge(Severity::Warning, "starved")) } })
 }
@@ -47,7 +47,7 @@ fn chosen_span(visit: &PageRequest) -> Span {
     Span::ALL.into_iter().find(|span| span.name == visit.value("span")).unwrap_or(Span::HOUR)
 }
 
-fn span_links(chosen: Span) -> Markup {
+fn span_links(chosen: Span) -> Html {
     html! {
         @for span in Span::ALL {
             a .choice href={ "?span=" (span.name) } aria-current=[(span == chosen).then_some("true")] { "Last " (span.name) }
@@ -55,7 +55,7 @@ fn span_links(chosen: Span) -> Markup {
     }
 }
 
-fn plots(graphs: &[Graph], object: &str) -> Markup {
+fn plots(graphs: &[Graph], object: &str) -> Html {
     let has_points = graphs.iter().flat_map(|it| &it.series).flat_map(|it| &it.points).any(Option::is_some);
     html! {
         @if has_points { div .graphs { @for graph in graphs { (graph.render()) } } }
@@ -63,7 +63,7 @@ fn plots(graphs: &[Graph], object: &str) -> Markup {
     }
 }
 
-pub(super) fn render(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
+pub(super) fn render(visit: &PageRequest, instance: &InstanceInfo) -> Html {
     let span = chosen_span(visit);
     let content = html! {
         @if let Some(wait) = fields::cpu_wait(instance).filter(|_| fields::is_starved(instance)) {
@@ -75,7 +75,7 @@ pub(super) fn render(visit: &PageRequest, instance: &InstanceInfo) -> Markup {
     section("Resource use", span_links(span), content)
 }
 
-pub(super) fn render_node(visit: &PageRequest, node: &NodeInfo) -> Markup {
+pub(super) fn render_node(visit: &PageRequest, node: &NodeInfo) -> Html {
     let span = chosen_span(visit);
     let content = html! {
         (plots(&node_graphs(node, span), "a node"))
@@ -137,7 +137,7 @@ fn guest_graphs(visit: &PageRequest, instance: &InstanceInfo, span: Span) -> [Gr
     ]
 }
 
-fn totals(instance: &InstanceInfo) -> Markup {
+fn totals(instance: &InstanceInfo) -> Html {
     let Some(stats) = fields::stats(instance) else { return html! {} };
     let disks = fields::disk_stats(instance).map(|(_, disk)| (disk.read_bytes, disk.written_bytes));
     let nics = fields::nic_stats(instance).map(|(_, nic)| (nic.received_bytes, nic.sent_bytes));

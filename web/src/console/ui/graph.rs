@@ -1,6 +1,6 @@
 //! Line graphs as inline SVG. The labels are HTML, so that the plot can stretch without distorting them.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::rfc3339;
 
 /// The height of the plot in its own coordinates, in which a point is one unit wide.
@@ -28,7 +28,7 @@ pub(crate) struct Graph {
 }
 
 impl Graph {
-    pub(crate) fn render(&self) -> Markup {
+    pub(crate) fn render(&self) -> Html {
         let peak = self.series.iter().flat_map(|it| it.points.iter().flatten().copied()).max().unwrap_or(0);
         let unit = self.scale_min.max(1);
         let top = unit * peak.div_ceil(unit).next_power_of_two();
@@ -57,7 +57,7 @@ impl Graph {
         }
     }
 
-    fn tooltip(&self, x: usize, last: usize) -> Markup {
+    fn tooltip(&self, x: usize, last: usize) -> Html {
         let values = Vec::from_iter(self.series.iter().filter_map(|it| Some((it.label, it.points[x]?))));
         html! {
             @if !values.is_empty() {

@@ -1,7 +1,7 @@
 //! The frame that all pages share.
 
 use http::{HeaderValue, Response, StatusCode, header};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use muster_client::words::text::{visible_line, without_layout_controls};
 use muster_proto::transport::Role;
 
@@ -113,19 +113,19 @@ pub(crate) struct Page {
     pub(crate) title: String,
     pub(crate) tab: Tab,
     /// By the names that browsers replace them by.
-    pub(crate) parts: Vec<(&'static str, Markup)>,
+    pub(crate) parts: Vec<(&'static str, Html)>,
     /// Whether it changes by itself.
     pub(crate) is_live: bool,
 }
 
 impl Page {
     /// A page that changes by itself.
-    pub(crate) fn live(title: impl Into<String>, tab: Tab, parts: Vec<(&'static str, Markup)>) -> Self {
+    pub(crate) fn live(title: impl Into<String>, tab: Tab, parts: Vec<(&'static str, Html)>) -> Self {
         Self { title: title.into(), tab, parts, is_live: true }
     }
 
     /// A page that stays as it is.
-    pub(crate) fn still(title: impl Into<String>, tab: Tab, content: Markup) -> Self {
+    pub(crate) fn still(title: impl Into<String>, tab: Tab, content: Html) -> Self {
         Self { title: title.into(), tab, parts: vec![("content", content)], is_live: false }
     }
 }
@@ -156,7 +156,7 @@ pub(crate) fn document(visit: &PageRequest, page: &Page, address: &str) -> Respo
         p #trouble role="status" hidden {}
         main #main data-live=[live] {
             @for (id, part) in &page.parts {
-                div id=(id) { (PreEscaped(markup_for(visit.roles(), part))) }
+                div id=(id) { (Html::from_already_escaped(markup_for(visit.roles(), part))) }
             }
         }
     };
@@ -164,21 +164,21 @@ pub(crate) fn document(visit: &PageRequest, page: &Page, address: &str) -> Respo
 }
 
 /// A page without the frame: to log in, or to say that something went wrong.
-pub(crate) fn plain(status: StatusCode, title: &str, content: &Markup) -> Response<Body> {
+pub(crate) fn plain(status: StatusCode, title: &str, content: &Html) -> Response<Body> {
     html_response(status, title, &html! { main #main .plain { (content) } })
 }
 
 /// Renders markup for the browser. HTML escaping leaves direction overrides alone, and they can make a text read as another.
-fn markup_text(markup: &Markup) -> String {
-    without_layout_controls(&markup.0)
+fn markup_text(markup: &Html) -> String {
+    without_layout_controls(&markup.clone().into_string())
 }
 
 /// Renders a part of a page for a user. One who cannot open the pages of nodes gets their names without links.
-pub(crate) fn markup_for(roles: &Roles, part: &Markup) -> String {
+pub(crate) fn markup_for(roles: &Roles, part: &Html) -> String {
     if Tab::NODES.is_open_to(roles) { markup_text(part) } else { markup_text(&without_links("nodes", part)) }
 }
 
-fn html_response(status: StatusCode, title: &str, content: &Markup) -> Response<Body> {
+fn html_response(status: StatusCode, title: &str, content: &Html) -> Response<Body> {
     let document = html! {
         (DOCTYPE)
         html lang="en" {

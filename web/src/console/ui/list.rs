@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, net::IpAddr};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::words::text::counted;
 
 use crate::console::request::{PageRequest, address};
@@ -15,7 +15,7 @@ pub(crate) struct Column<T> {
     /// Its name in URLs.
     pub(crate) name: &'static str,
     title: &'static str,
-    cell: fn(&T) -> Markup,
+    cell: fn(&T) -> Html,
     order: fn(&T) -> Order,
 }
 
@@ -23,7 +23,7 @@ impl<T> Column<T> {
     pub(crate) const fn new(
         name: &'static str,
         title: &'static str,
-        cell: fn(&T) -> Markup,
+        cell: fn(&T) -> Html,
         order: fn(&T) -> Order,
     ) -> Self {
         Self { name, title, cell, order }
@@ -64,7 +64,7 @@ pub(crate) struct List<'a, T> {
 
 impl<T> List<'_, T> {
     /// Renders the search form, with the inputs of further filters.
-    pub(crate) fn search(&self, visit: &PageRequest, filters: Markup) -> Markup {
+    pub(crate) fn search(&self, visit: &PageRequest, filters: Html) -> Html {
         let label = format!("Search {}s", self.what);
         html! {
             form .search method="get" role="search" {
@@ -77,7 +77,7 @@ impl<T> List<'_, T> {
     }
 
     /// Renders the search form and the rows.
-    pub(crate) fn render(&self, visit: &PageRequest, rows: &[T], actions: impl Fn(&T) -> Markup) -> Markup {
+    pub(crate) fn render(&self, visit: &PageRequest, rows: &[T], actions: impl Fn(&T) -> Html) -> Html {
         html! {
             @if !rows.is_empty() { (self.search(visit, html! {})) }
             (self.rows(visit, rows, |_| true, actions))
@@ -90,8 +90,8 @@ impl<T> List<'_, T> {
         visit: &PageRequest,
         all: &[T],
         filter: impl Fn(&T) -> bool,
-        actions: impl Fn(&T) -> Markup,
-    ) -> Markup {
+        actions: impl Fn(&T) -> Html,
+    ) -> Html {
         let search = visit.value("q").to_lowercase();
         let matches = |text: String| search.split_whitespace().all(|word| text.contains(word));
         let is_shown =
@@ -132,7 +132,7 @@ impl<T> List<'_, T> {
 }
 
 /// Renders a column's title as a link that sorts by it, or reverses that order.
-fn heading<T>(visit: &PageRequest, column: &Column<T>, sample: &T) -> Markup {
+fn heading<T>(visit: &PageRequest, column: &Column<T>, sample: &T) -> Html {
     let sort = visit.value("sort");
     let descends = matches!((column.order)(sample), Order::Number(_)) != sort.starts_with('-');
     let direction = if descends { "descending" } else { "ascending" };

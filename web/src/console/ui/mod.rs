@@ -11,7 +11,7 @@ pub(crate) use self::{
     layout::{Page, Tab, document, markup_for, plain, redirect},
     list::{Column, List, Order},
     widgets::{
-        Severity, badge, capitalized, error, facts, link, links, loaded, message, moment, name, section,
-        table, tags, text, title, usage, utc,
+        Severity, badge, capitalized, error, facts, is_empty, link, links, loaded, message, moment, name,
+        section, table, tags, text, title, usage, utc,
     },
 };

@@ -1,6 +1,6 @@
 //! The status of instances and nodes, in words and colours.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use muster_client::{fields, words::text::size};
 use muster_core::status::InstanceStatus;
 use muster_proto::v1::{InstanceInfo, NodeInfo};
@@ -46,7 +46,7 @@ pub(crate) fn of_keyword(status: &str) -> Option<(Severity, &'static str)> {
     })
 }
 
-pub(crate) fn instance_badge(instance: &InstanceInfo) -> Markup {
+pub(crate) fn instance_badge(instance: &InstanceInfo) -> Html {
     let (mood, text) = of_instance(instance);
     badge(mood, text)
 }
@@ -65,13 +65,13 @@ pub(crate) fn of_node(node: &NodeInfo) -> (Severity, &'static str) {
     }
 }
 
-pub(crate) fn node_badge(node: &NodeInfo) -> Markup {
+pub(crate) fn node_badge(node: &NodeInfo) -> Html {
     let (mood, text) = of_node(node);
     badge(mood, text)
 }
 
 /// Renders a table of instances with their status and nodes.
-pub(crate) fn instance_table(instances: &[InstanceInfo]) -> Markup {
+pub(crate) fn instance_table(instances: &[InstanceInfo]) -> Html {
     let row = |it: &InstanceInfo| {
         let secondaries = links("nodes", &it.secondaries).unwrap_or_default();
         [
