@@ -371,3 +371,16 @@ async fn a_probe_on_a_silent_connection_has_its_own_limit() {
     assert!(matches!(timeout(PING_LIMIT, ping(&channel)).await, Ok(Err(PingError::Limit))));
     fixture.stop().await;
 }
+
+#[tokio::test]
+async fn the_key_exchange_is_post_quantum() {
+    let fixture = Fixture::start().await;
+    let config = ClientTls::new(&fixture.member(&operator()), fixture.expect()).config();
+    let stream = TcpStream::connect(fixture.address).await.unwrap();
+    let name = rustls::pki_types::ServerName::from(fixture.address.ip());
+    let stream = tokio_rustls::TlsConnector::from(config).connect(name, stream).await.unwrap();
+    let group = stream.get_ref().1.negotiated_key_exchange_group().unwrap();
+    assert_eq!(group.name(), rustls::NamedGroup::X25519MLKEM768);
+    drop(stream);
+    fixture.stop().await;
+}
