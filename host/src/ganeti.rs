@@ -47,7 +47,13 @@ fn parse<T>(path: &Path, parser: impl FnOnce(&[u8]) -> Result<T, String>) -> Res
 
 /// Reads a `config.data`.
 pub fn read_config(path: &Path) -> Result<GanetiConfig, String> {
-    parse(path, GanetiConfig::parse)
+    parse(path, |bytes| {
+        let (json, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+        if is_malformed {
+            return Err("it is damaged, or not a Ganeti configuration: it is not valid UTF-8".to_owned());
+        }
+        GanetiConfig::parse(json.as_bytes())
+    })
 }
 
 impl GanetiHost {
@@ -120,5 +126,19 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         file.as_file().set_len(FILE_BYTES_MAX + 1).unwrap();
         assert!(read_config(file.path()).err().unwrap().ends_with("it is larger than the limit of 256 MiB"));
+    }
+
+    #[test]
+    fn a_configuration_may_have_a_byte_order_mark_but_no_invalid_bytes() {
+        let error_of = |content: &[u8]| {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            fs::write(file.path(), content).unwrap();
+            read_config(file.path()).err().unwrap()
+        };
+        // The version is found only if the JSON was read.
+        let error = error_of(b"\xef\xbb\xbf{\"version\": 2160000}");
+        assert!(error.contains("the format of Ganeti 2.16"), "{error}");
+        let error = error_of(b"{\"version\": 3000000, \"M\xfcller\": 1}");
+        assert!(error.ends_with("it is not valid UTF-8"), "{error}");
     }
 }

@@ -65,7 +65,7 @@ pub use self::{
     spawn::{Exit, Fork, PreparedProcess, Process, Program, exited, fork, prepare_process, spawn},
     throttle::Throttle,
     unexecutable::{check_interpreter, env_program, reason as why_not_executable},
-    user_file::{CONFIG_BYTES_MAX, Line, PEM_BYTES_MAX, UserFile, UserFileError},
+    user_file::{CONFIG_BYTES_MAX, Line, PEM_BYTES_MAX, UserFile, UserFileError, decode_text},
     version::{VERSION, is_older_release},
     versioned::{FormatError, JsonFormat, MEMBER_FILE, NODE_FILE, NewerFormat, check_whole},
 };

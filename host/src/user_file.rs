@@ -4,6 +4,7 @@
 //! in any encoding. Every file has a size limit, and every error names the file.
 
 use std::{
+    borrow::Cow,
     fmt::Display,
     fs::File,
     io::{self, Read},
@@ -19,7 +20,6 @@ pub const CONFIG_BYTES_MAX: u64 = 64 * 1024;
 /// The size limit of files with certificates or keys. A bundle of all public CAs fits.
 pub const PEM_BYTES_MAX: u64 = 1024 * 1024;
 
-const BYTE_ORDER_MARK: char = '\u{feff}';
 /// The replacement for invalid bytes.
 const INVALID: char = char::REPLACEMENT_CHARACTER;
 const NOT_UTF8: &str = "it contains invalid UTF-8 outside a comment; save the file as UTF-8";
@@ -56,6 +56,12 @@ pub struct Line<'a> {
     file: &'a UserFile,
     number: usize,
     text: &'a str,
+}
+
+/// Decodes UTF-8, or UTF-16 that has a byte order mark. Drops the mark, and puts U+FFFD in place of invalid bytes.
+pub fn decode_text(bytes: &[u8]) -> Cow<'_, str> {
+    let (text, _, _) = encoding_rs::UTF_8.decode(bytes);
+    text
 }
 
 fn read_limited(name: &Path, source: impl Read, bytes_max: u64) -> Result<Vec<u8>, UserFileError> {
@@ -108,25 +114,11 @@ impl UserFile {
 
     /// Decodes a file's content.
     pub fn decode(name: &Path, bytes: Vec<u8>) -> Result<Self, UserFileError> {
-        let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-            let unit = |pair: &[u8]| pair.try_into().map_or(0xfffd, unit);
-            String::from_utf16_lossy(&bytes.chunks(2).map(unit).collect::<Vec<_>>())
-        };
-        let mut text = match &bytes[..] {
-            [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-            [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-            _ => String::from_utf8(bytes)
-                .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()),
-        };
-        if text.contains('\r') {
-            text = text.replace("\r\n", "\n").replace('\r', "\n");
-        }
-        // Files that were joined with cat have a mark at the start of later lines too.
-        if text.contains(BYTE_ORDER_MARK) {
-            text = text.split_inclusive('\n').map(|line| line.trim_start_matches(BYTE_ORDER_MARK)).collect();
-        }
+        let text = decode_text(&bytes).replace("\r\n", "\n").replace('\r', "\n");
+        // Files that were joined with cat have a byte order mark at the start of later lines too.
+        let text = text.replace("\n\u{feff}", "\n");
         let file = UserFile { name: name.display().to_string(), text };
-        // Such a file has a NUL in every ASCII character, so in its first two bytes.
+        // UTF-16 without a mark has a NUL in every ASCII character, so in its first two bytes.
         if file.text.chars().take(2).any(|c| c == '\0') {
             return Err(file.error_at(
                 0,

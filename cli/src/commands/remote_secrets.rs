@@ -12,7 +12,7 @@ use muster_core::{
     names::RemoteName,
     offsite::{Credentials, Location, Secrets, check_ssh_key},
 };
-use muster_host::{MODE_PRIVATE, PEM_BYTES_MAX, UserFile, UserFileError, error_chain, hex_of};
+use muster_host::{MODE_PRIVATE, PEM_BYTES_MAX, UserFile, UserFileError, decode_text, error_chain, hex_of};
 use muster_proto::convert::offsite::write_secrets;
 use rustix::rand::{GetRandomFlags, getrandom};
 use uuid::Uuid;
@@ -37,7 +37,7 @@ fn read_key(flag: &str, path: &Path) -> Result<Key, Failure> {
     let bytes = UserFile::read_bytes(path, PEM_BYTES_MAX).map_err(unreadable)?;
     // restic drops a byte order mark and the white space around the key, and keeps the line endings within it.
     let key = match std::str::from_utf8(&bytes) {
-        Ok(text) => Key::Exact(text.strip_prefix('\u{feff}').unwrap_or(text).trim().to_owned()),
+        Ok(_) => Key::Exact(decode_text(&bytes).trim().to_owned()),
         Err(_) => {
             let text = UserFile::decode(path, bytes).map_err(unreadable)?.text().trim().to_owned();
             // restic decodes UTF-16 too.

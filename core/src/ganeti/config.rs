@@ -236,7 +236,6 @@ impl GanetiConfig {
         }
 
         let damaged = |why| format!("it is damaged, or not a Ganeti configuration: {why}");
-        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
         let format = decode::<Versioned>(json).map_err(damaged)?.version / 10_000;
         if !FORMATS.contains(&format) {
             let advice = if format < *FORMATS.start() {

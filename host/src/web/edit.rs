@@ -7,6 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use encoding_rs::UTF_8;
+
 use super::users::{USERS_BYTES_MAX, User, parse_users};
 use crate::{
     FileError, FileLock, MODE_PRIVATE, UserFile, UserFileError, failed,
@@ -106,8 +108,9 @@ fn check_size(path: &Path, bytes: &[u8]) -> Result<(), UserFileError> {
 /// Returns a file's content without the lines of `name`, and with one for `user` at the end. UTF-16 becomes UTF-8.
 pub fn replace_user(bytes: &[u8], name: &str, user: Option<&User>) -> Vec<u8> {
     let decode = |bytes: &[u8]| UserFile::decode(Path::new(""), bytes.to_vec()).ok();
-    let utf16 = matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]).then(|| decode(bytes)).flatten();
-    let mut rest = utf16.as_ref().map_or(bytes, |file| file.text().as_bytes());
+    let (text, encoding, _) = UTF_8.decode(bytes);
+    // Any other file is edited as bytes, so that comments in Latin-1 survive.
+    let mut rest = if encoding == UTF_8 { bytes } else { text.as_bytes() };
     let is_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
     let mut content = Vec::new();
     while !rest.is_empty() {

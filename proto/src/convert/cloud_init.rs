@@ -33,7 +33,8 @@ impl Field for UserData {
 
 /// Splits an item that holds a whole file of public keys. Any other stays whole, so that its error names what it is.
 fn key_lines(item: String) -> Vec<String> {
-    let lines = item.trim_start_matches('\u{feff}').split(['\r', '\n']).map(str::trim);
+    let text = muster_host::decode_text(item.as_bytes());
+    let lines = text.split(['\r', '\n']).map(str::trim);
     let lines =
         Vec::from_iter(lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned));
     if lines.first().is_some_and(|line| SshKey::parse_stored(line).is_ok()) { lines } else { vec![item] }

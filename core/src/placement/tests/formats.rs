@@ -6,9 +6,7 @@ use crate::placement::{iallocator::parse_response, text};
 #[test]
 fn a_written_cluster_reads_back_also_as_windows_saves_it() {
     let written = text::write(&random_model(3));
-    for saved in
-        [written.clone(), format!("\u{feff}{}", written.replace('\n', "\r\n")), written.trim_end().to_owned()]
-    {
+    for saved in [written.clone(), written.replace('\n', "\r\n"), written.trim_end().to_owned()] {
         assert_eq!(text::write(&text::read(&saved).unwrap()), written);
     }
 }

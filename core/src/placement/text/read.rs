@@ -285,7 +285,7 @@ fn instance<'a>(
 fn sections(text: &str) -> Result<[Vec<Row<'_>>; 5], TextError> {
     let mut sections: [Vec<Row<'_>>; 5] = Default::default();
     let (mut section, mut last) = (0, 1);
-    for (line, content) in (1..).zip(text.strip_prefix('\u{feff}').unwrap_or(text).lines()) {
+    for (line, content) in (1..).zip(text.lines()) {
         last = line;
         match sections.get_mut(section) {
             _ if content.trim().is_empty() => section += usize::from(!sections[0].is_empty()),

@@ -1,9 +1,9 @@
 //! Builds a Ceph configuration that holds exactly one user's key. A guest cannot read the node's files, and a key must not
 //! be on a command line.
 
-use std::path::Path;
+use std::{fs, path::Path};
 
-use muster_host::{read_if_there, read_text};
+use muster_host::{decode_text, failed, read_if_there};
 
 use crate::storage::StorageError;
 
@@ -15,13 +15,7 @@ const DROPPED: [&str; 5] = ["key", "keyfile", "keyring", "log_file", "admin_sock
 /// Lists the options of a configuration or a keyring as section, name and value. Values keep their quotes and comments.
 fn options(text: &str) -> Vec<[String; 3]> {
     let (mut section, mut all) = ("global".to_owned(), Vec::new());
-    for line in text
-        .trim_start_matches('\u{feff}')
-        .replace("\\\n", "")
-        .lines()
-        .map(str::trim)
-        .filter(|line| !line.starts_with(['#', ';']))
-    {
+    for line in text.replace("\\\n", "").lines().map(str::trim).filter(|line| !line.starts_with(['#', ';'])) {
         if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             section = name.trim().to_owned();
         } else if let Some((name, value)) = line.split_once('=') {
@@ -73,7 +67,9 @@ pub(super) struct Identity {
 impl Identity {
     /// Reads the configuration, and the key from `keyring` or from where Ceph would.
     pub(super) fn load(conf: &str, user: &str, keyring: Option<&str>) -> Result<Self, StorageError> {
-        let (site, user) = (read_text(Path::new(conf))?, user.trim_start_matches("client.").to_owned());
+        let site = fs::read(conf).map_err(failed("read", Path::new(conf)))?;
+        let site = decode_text(&site).into_owned();
+        let user = user.trim_start_matches("client.").to_owned();
         if lookup(&site, &user, "auth_client_required").is_some_and(|it| it == "none") {
             return Ok(Identity { user, key: None, site });
         }
@@ -91,12 +87,9 @@ impl Identity {
             .replace("$id", &user);
         let mut keys = Vec::from_iter(lookup(&site, &user, "key").filter(|_| keyring.is_none()));
         for file in files.split(',') {
-            let text = String::from_utf8_lossy(&read_if_there(Path::new(file.trim()))?.unwrap_or_default())
-                .into_owned();
-            keys.push(
-                lookup(&text, &user, "key")
-                    .unwrap_or_else(|| text.trim_start_matches('\u{feff}').trim().to_owned()),
-            );
+            let bytes = read_if_there(Path::new(file.trim()))?.unwrap_or_default();
+            let text = decode_text(&bytes);
+            keys.push(lookup(&text, &user, "key").unwrap_or_else(|| text.trim().to_owned()));
         }
         // Ceph prints a key that it cannot decode.
         let is_key = |key: &String| {
@@ -126,10 +119,23 @@ mod tests {
 
     #[test]
     fn a_guests_configuration_has_no_other_secret() {
-        let site = "\u{feff}[global]\r\n mon host = a,\\\nb # two\r\nkeyring=/k\n[client.admin]\nkey = ADMIN\n[client.rgw]\nrgw password = X\n\
+        let site = "[global]\r\n mon host = a,\\\nb # two\r\nkeyring=/k\n[client.admin]\nkey = ADMIN\n[client.rgw]\nrgw password = X\n\
             [client.guest]\nrbd-cache = false\nkey = OLD\n; key = OLDER\n";
         let expected = "[client.guest]\nrbd_cache = false\nkey = NEW\n[global]\nmon_host = a,b # two\n";
         assert_eq!(private_ceph_conf(site, "guest", &[("key", "NEW")]), expected);
         assert_eq!(lookup(site, "guest", "mon_host").unwrap(), "a,b");
+    }
+
+    #[test]
+    fn files_may_have_a_byte_order_mark_and_latin_1_comments() {
+        let folder = tempfile::tempdir().unwrap();
+        let conf = folder.path().join("ceph.conf");
+        let keyring = folder.path().join("key");
+        let key = "A".repeat(40);
+        fs::write(&conf, b"\xef\xbb\xbf[client]\r\n# M\xfcller\r\nmon host = a\r\n").unwrap();
+        fs::write(&keyring, format!("\u{feff}{key}\r\n")).unwrap();
+        let identity = Identity::load(conf.to_str().unwrap(), "guest", keyring.to_str()).unwrap();
+        assert_eq!(identity.key, Some(key));
+        assert!(identity.conf(&[]).starts_with("[client]\nmon_host = a\n"));
     }
 }
