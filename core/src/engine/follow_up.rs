@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{Dependency, Ending, Engine, Level, LogEntry, Now, Submission};
-use crate::ops::FollowUp;
+use crate::ops::{FollowUp, Precondition};
 
 /// The follow-up operations that a job's commit requests.
 #[derive(Debug, Clone, PartialEq)]
@@ -15,6 +15,8 @@ pub struct FollowUps {
     pub job: u64,
     /// In order.
     pub operations: Vec<FollowUp>,
+    /// The serial number that the parent's object must still have, up to the first child that is no dry run.
+    serial: Option<u32>,
 }
 
 impl FollowUps {
@@ -25,26 +27,29 @@ impl FollowUps {
         mut draw: impl FnMut() -> (u64, uuid::Uuid, crate::ops::SubmitContext),
     ) -> Vec<Submission> {
         let mut submissions: Vec<Submission> = Vec::new();
-        let (mut current, mut previous_stage) = (None, 0..0);
-        // The parent releases its locks, so another job can come between it and a child.
-        let mut precondition = parent.context.precondition;
-        for FollowUp { op, after, stage, follows_failure, dry_run, object, assumes, needs_result: _ } in
-            self.operations
-        {
-            if std::mem::replace(&mut current, stage) != stage {
-                previous_stage = previous_stage.end..submissions.len();
+        let mut current_stage = None;
+        let mut previous_stage = 0..0;
+        let first_real = self.operations.iter().position(|child| !child.dry_run).unwrap_or(usize::MAX);
+        for (position, child) in self.operations.into_iter().enumerate() {
+            let FollowUp { op, after, stage, follows_failure, dry_run, object, assumes, needs_result: _ } =
+                child;
+            if std::mem::replace(&mut current_stage, stage) != stage {
+                previous_stage = previous_stage.end..position;
             }
             let (id, uuid, mut context) = draw();
-            (context.awaits_admission, context.copy_bandwidth) = (true, parent.context.copy_bandwidth);
-            (context.caller, context.is_confined) =
-                (parent.context.caller.clone(), parent.context.is_confined);
-            context.project = parent.context.project.clone().filter(|_| context.is_confined);
+            context.awaits_admission = true;
+            context.copy_bandwidth = parent.context.copy_bandwidth;
+            context.caller = parent.context.caller.clone();
+            context.is_confined = parent.context.is_confined;
+            context.project = parent.context.confined_to().cloned();
             context.assumes = assumes.filter(|_| dry_run);
             context.is_revoked = parent.context.is_revoked;
-            precondition.uuid = precondition.uuid.or(object);
-            context.precondition = precondition;
-            // The first real job advances the serial number.
-            precondition.serial = precondition.serial.filter(|_| dry_run);
+            // The parent releases its locks, so another job can come between it and a child.
+            context.precondition = Precondition {
+                uuid: parent.context.precondition.uuid.or(object),
+                // The first real job advances the serial number.
+                serial: if position <= first_real { self.serial } else { None },
+            };
             let wait_for = |index: usize, needs_success: bool| {
                 let failures = [Ending::Error, Ending::Canceled].into_iter().filter(|_| !needs_success);
                 let endings = BTreeSet::from_iter(failures.chain([Ending::Success]));
@@ -74,10 +79,16 @@ impl Engine {
     /// At the commit: the driver is asked for what the jobs need.
     pub(super) fn ask_follow_ups(&mut self, id: u64) {
         let job = &self.jobs[&id];
-        let planned = &job.work().0.plan.follow_ups;
-        let operations = if job.submission.dry_run { FollowUp::dry_runs(planned) } else { planned.clone() };
+        let plan = &job.work().0.plan;
+        let operations = if job.submission.dry_run {
+            FollowUp::dry_runs(&plan.follow_ups)
+        } else {
+            plan.follow_ups.clone()
+        };
+        // A parent that commits edits has made the first change itself.
+        let serial = if plan.edits.is_empty() { job.submission.context.precondition.serial } else { None };
         if !operations.is_empty() {
-            self.output.follow_ups.push(FollowUps { job: id, operations });
+            self.output.follow_ups.push(FollowUps { job: id, operations, serial });
         }
     }
 

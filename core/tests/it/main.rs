@@ -26,4 +26,5 @@ mod seeds;
 mod stored;
 mod survivors;
 mod undone;
+mod workflows;
 mod world;

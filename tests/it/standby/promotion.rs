@@ -53,6 +53,24 @@ fn only_a_confirmed_promotion_starts_it_and_ends_its_updates_without_a_copy() {
     assert!(disks(second, "web1") == content);
 }
 
+#[test]
+fn three_standby_instances_are_promoted_at_once() {
+    let Some(sites) = Sites::new(1, 1) else { return };
+    let (first, second) = (&sites.first, &sites.second);
+    for name in ["app1", "db1"] {
+        first.ok(&format!("instance add -t file -n node1 -s 1M -o none {name}"));
+        first.ok(&format!("backup export -n node1 --remote vault {name}"));
+        second.ok(&format!("backup standby update {name}"));
+    }
+    // The last one needs an update first.
+    write(first, 0, 1);
+    let content = sites.upload();
+    second.ok("backup promote --dry-run app1 db1 web1");
+    second.ok("backup promote --all --source-is-stopped --start");
+    assert_eq!(list(second, "instance list", "name,status"), "app1:running db1:running web1:running");
+    assert!(disks(second, "web1") == content);
+}
+
 mod long {
     use super::*;
 
