@@ -210,6 +210,9 @@ fn one_guest_cannot_fill_the_connection_table() {
     lab.on_node("echo 600 >/proc/sys/net/netfilter/nf_conntrack_udp_timeout");
     let open = lab.packet(1, 3, Kind::Udp, 9);
     assert!(lab.passes(1, 3, &open) && lab.passes(3, 1, &open.reply()));
+    let one_way = [1, 4].map(|guest| (guest, lab.packet(guest, 3, Kind::Udp, 4789)));
+    let one_way_flows_pass = || one_way.iter().all(|(guest, packet)| lab.passes(*guest, 3, packet));
+    assert!(one_way_flows_pass());
     // A member floods, and then a guest without a group.
     for flooder in [1, 4] {
         let mut flows = (1..u16::MAX).flat_map(|one| (1000..u16::MAX).map(move |other| [one, other]));
@@ -230,10 +233,35 @@ fn one_guest_cannot_fill_the_connection_table() {
         assert!((setting("max") / 9..setting("max") / 4).contains(&added), "{added}");
     }
     assert!(lab.passes(1, 3, &open) && lab.reaches(3, 1, 80) && lab.reaches(2, 3, 80));
+    assert!(one_way_flows_pass());
     assert!(lab.cluster.log("node1").contains("used up its share of the connection table"));
 }
 
+/// The kernel calls each packet of such a flow `new`. g1 and g2 are members.
+fn check_flows_without_replies(mode: Mode) {
+    let Some(lab) = Lab::new(mode) else { return };
+    lab.ok("firewall add all --rule 'in any from any' --rule 'out any to any'");
+    lab.ok("instance modify --net 0:security_groups=all g1");
+    lab.ok("instance modify --net 0:security_groups=all g2");
+    let capacity: u32 = lab.on_node("cat /proc/sys/net/netfilter/nf_conntrack_max").trim().parse().unwrap();
+    for (from, to) in [(3, 4), (1, 2), (3, 1), (1, 3)] {
+        let flow = lab.packet(from, to, Kind::Udp, 4789);
+        // This is four times the larger burst of new connections.
+        assert_eq!(lab.losses(from, to, &flow, capacity / 4), 0, "from g{from} to g{to}");
+    }
+}
+
+#[test]
+fn a_routed_flow_without_replies_loses_no_packet() {
+    check_flows_without_replies(Mode::Routed);
+}
+
 mod long {
+    #[test]
+    fn a_bridged_flow_without_replies_loses_no_packet() {
+        super::check_flows_without_replies(super::Mode::Bridged);
+    }
+
     #[test]
     fn nothing_gets_around_the_rules_of_a_bridged_nic() {
         super::check_all(super::Mode::Bridged);

@@ -135,6 +135,28 @@ impl Lab {
         tag
     }
 
+    /// Sends one packet so many times, as fast as possible, and returns how many were lost.
+    pub(super) fn losses(&self, from: usize, to: usize, packet: &Packet, count: u32) -> u32 {
+        let tag = self.tag();
+        let bytes = packet.bytes(tag);
+        let mut arrived = 0;
+        let mut receive = || {
+            while let Some(frame) = self.taps[to - 1].receive() {
+                arrived += u32::from(frame.ends_with(&tag));
+            }
+            arrived
+        };
+        for sent in 0..count {
+            self.send_bytes(from, to, &bytes);
+            // The queue of a tap device holds 1,000 frames.
+            if sent.is_multiple_of(100) {
+                receive();
+            }
+        }
+        wait_until(Duration::from_millis(300), || receive() == count);
+        count - arrived
+    }
+
     /// Whether a frame that ends with a tag has reached a guest.
     pub(super) fn has(&self, guest: usize, tag: [u8; 6]) -> bool {
         let mut arrived = self.arrived.borrow_mut();

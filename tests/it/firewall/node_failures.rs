@@ -75,6 +75,18 @@ fn the_rules_outlast_a_flush_and_return_after_the_gap() {
     assert!(lab.cluster.log("node1").contains("disconnected a filtered device"));
 }
 
+/// An upgrade leaves the persistent table of the previous release, whose chains have the same names.
+#[test]
+fn a_daemon_replaces_the_rules_that_its_predecessor_left() {
+    let Some(lab) = filtered() else { return };
+    control(&lab.cluster, "kill", "node1");
+    lab.on_node("nft insert rule inet muster-firewall-node1 new-sent ct state new drop");
+    assert!(!lab.reaches(2, 1, 22));
+    control(&lab.cluster, "start", "node1");
+    wait_for("the old rule is gone", || lab.reaches(2, 1, 22));
+    is_filtered(&lab);
+}
+
 #[test]
 fn a_failed_or_missed_update_keeps_the_old_rules_and_is_a_problem() {
     let Some(lab) = filtered() else { return };

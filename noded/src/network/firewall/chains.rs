@@ -274,11 +274,14 @@ impl Builder<'_> {
             // The entry may be older than the port's first group, or another host may have forged it.
             rules.push(format!("ct label ! {label} ct state established ct direction original iif @filtered ct label set {label}"));
         }
+        // Every packet of a flow is `new` until the first reply, and VXLAN or syslog never get one. Only a packet whose entry
+        // is unconfirmed adds to the table: the kernel confirms an entry after the last hook, in a bridge too.
+        let adds_entry = "ct status ! confirmed";
         rules.extend([
             "ct state ! new accept".to_owned(),
-            format!("{device} @full-{name} counter drop"),
+            format!("{adds_entry} {device} @full-{name} counter drop"),
             format!(
-                "{device} @{counted} update @rate-{name} {{ {device} limit rate over {rate}/second burst {rate} packets }} counter drop"
+                "{adds_entry} {device} @{counted} update @rate-{name} {{ {device} limit rate over {rate}/second burst {rate} packets }} counter drop"
             ),
             format!("{device} @filtered ct label set {label}"),
         ]);
