@@ -94,20 +94,29 @@ impl Engine {
             self.job_mut(id).log_once(now.wall_ms, Level::Warning, warning.clone());
         }
         self.enter_work(id, prepared, Stage::PreHooks);
+        if self.void_approvals_if_changed(id, now) {
+            // The file lists the retries.
+            self.write_operation_file(id);
+        }
         self.start_hooks(id, HookPhase::Pre, now);
         Ok(())
     }
 
-    pub(super) fn enter_work(&mut self, id: u64, mut prepared: Prepared, stage: Stage) {
+    pub(super) fn enter_work(&mut self, id: u64, prepared: Prepared, stage: Stage) {
+        self.remember_round(id);
         if self.jobs[&id].is_deferred() {
             self.begin_round(id);
         }
-        let assumes = self.jobs[&id].submission.context.assumes.as_ref();
-        let assumed = assumes.and_then(|_| self.with_input(id, |given| Ok(given.cluster.clone())).ok());
-        let text =
-            operation_file(&self.jobs[&id], assumed.as_ref().or(self.cluster.as_ref()), Some(&prepared.plan));
-        prepared.operation_file = Some(text.into());
         self.job_mut(id).phase = JobPhase::Working { prepared: Box::new(prepared), stage };
+        self.write_operation_file(id);
+    }
+
+    fn write_operation_file(&mut self, id: u64) {
+        let job = &self.jobs[&id];
+        let assumes = job.submission.context.assumes.as_ref();
+        let assumed = assumes.and_then(|_| self.with_input(id, |given| Ok(given.cluster.clone())).ok());
+        let text = operation_file(job, assumed.as_ref().or(self.cluster.as_ref()), Some(&job.work().0.plan));
+        self.job_mut(id).work_mut().0.operation_file = Some(text.into());
     }
 
     pub(super) fn refuse(&mut self, id: u64, refusal: &Refusal, now: Now) {

@@ -1,4 +1,4 @@
-//! Deferral of a job by its pre scripts (hook rules W1 to W6).
+//! Deferral of a job by its pre scripts (hook rules W1 to W6; `approval` has W7).
 //!
 //! A deferred job holds no locks. When it is due it asks for them again, and stays in the phase Deferred until it has them.
 //! It then begins a new round: the check, the plan and the pre hooks, all from the configuration of that moment. The times
@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    Engine, ErrorKind, Job, JobError, JobPhase, Level, LogEntry, Now, Outcome, operation_file::object_uuid,
+    Engine, ErrorKind, Job, JobError, JobPhase, Level, LogEntry, Now, Outcome, approval::RETRY_REQUESTED,
+    operation_file::object_uuid,
 };
 use crate::{
     access::Caller,
@@ -42,7 +43,7 @@ pub struct Deferral {
     pub deadline_ms: u64,
     /// The deferring scripts, their nodes, and the first line that each wrote.
     pub reason: String,
-    /// The users who asked for a retry, each once.
+    /// The users whose retries count for the present effects, each once.
     pub retried_by: Vec<String>,
     /// The same as callers, of which several can have one name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -60,6 +61,21 @@ impl Deferral {
     /// A clock that was set back makes the job due, not late.
     fn is_due(&self, now: Now) -> bool {
         self.is_retry_requested || !(self.deferred_ms..self.retry_ms).contains(&now.wall_ms)
+    }
+
+    fn add_retry(&mut self, caller: Caller) {
+        let user = caller.job_user();
+        if !self.retried_by.contains(&user) {
+            self.retried_by.push(user);
+        }
+        if self.retried_by.len() > RETRIED_BY_MAX {
+            self.retried_by.remove(0);
+        }
+        self.retry_callers.retain(|earlier| *earlier != caller);
+        self.retry_callers.push(caller);
+        if self.retry_callers.len() > RETRIED_BY_MAX {
+            self.retry_callers.remove(0);
+        }
     }
 }
 
@@ -203,19 +219,14 @@ impl Engine {
             return;
         }
         let job = self.job_mut(id);
-        job.log_while_deferred(Level::Info, format!("retry requested by {user}"), now);
+        job.log_while_deferred(Level::Info, format!("{RETRY_REQUESTED}{user}"), now);
+        let is_approval = job.why_no_approval(&caller).is_none();
         let deferral = job.deferral.as_mut().expect("only a job that was deferred is retried");
         deferral.is_retry_requested = true;
-        if !deferral.retried_by.contains(&user) {
-            deferral.retried_by.push(user);
-        }
-        if deferral.retried_by.len() > RETRIED_BY_MAX {
-            deferral.retried_by.remove(0);
-        }
-        deferral.retry_callers.retain(|earlier| *earlier != caller);
-        deferral.retry_callers.push(caller);
-        if deferral.retry_callers.len() > RETRIED_BY_MAX {
-            deferral.retry_callers.remove(0);
+        if is_approval {
+            deferral.add_retry(caller);
+        } else {
+            job.notify_of_change(&user, now);
         }
         self.look_at_deferred(id, now);
     }

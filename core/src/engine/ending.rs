@@ -115,6 +115,7 @@ impl Engine {
         self.filtering.forget(&self.jobs[&id].submission);
         self.awaited.remove(&id);
         self.deferred.remove(&id);
+        self.last_rounds.remove(&id);
         self.allocations.retain(|waiting| *waiting != id);
         self.end_silent(id);
         self.end_former_masters(id, HookPhase::Pre);

@@ -29,6 +29,7 @@
 
 mod admission;
 mod advance;
+mod approval;
 mod backlog;
 mod brief;
 mod call_id;
@@ -339,6 +340,8 @@ pub struct Engine {
     undone: BTreeSet<u64>,
     /// The jobs in the phase Deferred.
     deferred: BTreeSet<u64>,
+    /// The effects that deferred jobs have shown, while those jobs look for nodes.
+    last_rounds: BTreeMap<u64, approval::LastRound>,
     /// The restarts and recoveries that wait for their locks.
     interrupters: BTreeSet<u64>,
     ledger: Ledger,
@@ -371,6 +374,7 @@ impl Engine {
             blocked: BTreeSet::new(),
             undone: BTreeSet::new(),
             deferred: BTreeSet::new(),
+            last_rounds: BTreeMap::new(),
             interrupters: BTreeSet::new(),
             ledger: Ledger::default(),
             allocations: VecDeque::new(),

@@ -108,6 +108,8 @@ pub(crate) struct Faults {
     pub(crate) hooks: BTreeMap<(NodeName, HookPhase), HookFault>,
     /// A script in `global-pre.d` denies.
     pub(crate) global_denies: bool,
+    /// A script in `global-pre.d` defers [`JOB`] until it has a retry.
+    pub(crate) needs_approval: bool,
     /// The master's host has scripts in the global directory and in those of all effects.
     pub(crate) has_guards: bool,
     /// The job is a repair that the master has submitted.

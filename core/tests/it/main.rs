@@ -1,6 +1,7 @@
 //! The generic laws: every operation's examples, driven through the engine over a model of the nodes.
 
 mod admission;
+mod approval;
 mod cancel;
 mod copy_check;
 mod drive;

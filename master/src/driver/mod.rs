@@ -396,8 +396,13 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             (false, _) => Err(format!("there is no job {job}")),
             (true, Some(why)) => Err(why),
             (true, None) => {
+                let message = match self.engine.job(job).and_then(|retried| retried.why_no_approval(&caller))
+                {
+                    Some(why) => format!("job {job} is being retried, but this is no approval: {why}"),
+                    None => format!("job {job} is being retried"),
+                };
                 self.input(Input::RetryJob { job, caller });
-                Ok(format!("job {job} is being retried"))
+                Ok(message)
             }
         };
         self.released.replies.push(Box::new(move || reply(answer)));

@@ -3,6 +3,7 @@
 //! The operation is mostly `instance modify` of a mirrored instance: its set is master, primary and secondary, and it asks nothing
 //! of the nodes themselves, so that what is seen comes from hooks alone.
 
+mod approval;
 mod deferral;
 mod denials;
 mod effects;

@@ -370,6 +370,11 @@ impl Prepared {
         }
     }
 
+    /// Whether it comes from [`Prepared::unplaced`]. Even the summary of an empty plan says that it changes nothing.
+    pub(crate) fn is_unplaced(&self) -> bool {
+        self.effects.is_empty() && self.plan == Plan::new()
+    }
+
     /// Returns the files that the scripts of every phase get, by variable.
     pub fn files(&self) -> BTreeMap<String, String> {
         self.operation_file.iter().map(|text| (OPERATION_VARIABLE.to_owned(), text.to_string())).collect()

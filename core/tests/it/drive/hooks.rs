@@ -7,7 +7,7 @@ use muster_core::{
     },
 };
 
-use super::{Drive, HookFault};
+use super::{Drive, HookFault, JOB};
 
 fn script(name: &str, outcome: ScriptOutcome) -> ScriptResult {
     ScriptResult {
@@ -50,6 +50,13 @@ impl Drive {
         let mut scripts = vec![script("10-law", outcome)];
         if self.faults.global_denies && call.global.as_ref().is_some_and(|it| it.phase == HookPhase::Pre) {
             scripts.insert(0, script("global-pre.d/10-freeze", ScriptOutcome::Failed { code: 1 }));
+        }
+        if self.faults.needs_approval
+            && call.id.job == JOB
+            && call.global.as_ref().is_some_and(|global| global.phase == HookPhase::Pre)
+            && !call.files.values().any(|file| file.contains(r#""retry_callers":[{"#))
+        {
+            scripts.insert(0, script("global-pre.d/20-approval", ScriptOutcome::Failed { code: 75 }));
         }
         let global_post_absent = self.faults.no_global_post && call.global.is_some();
         let result = HookResult { scripts, global_post_absent, ..HookResult::default() };

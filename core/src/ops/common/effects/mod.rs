@@ -11,6 +11,7 @@ mod data;
 mod edits;
 mod firewall;
 mod guests;
+mod identities;
 mod inherited;
 mod instances;
 mod kind;

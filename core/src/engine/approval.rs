@@ -1,0 +1,110 @@
+//! Binds the retries of a deferred job, which scripts can take for approvals, to its effects (hook rule W7).
+//!
+//! Each round compares its effects with those of the round before, and forgets the retries if they differ. A retry names only
+//! the job, so one that follows such a change may still mean the earlier effects. It counts only if the job has already
+//! answered a retry of the same user with the news of the change.
+//!
+//! The job's log is the record of both the change and those answers.
+
+mod outline;
+
+use self::outline::Outline;
+use super::{Engine, Job, LOG_LINES_MAX, Level, LogEntry, LogLine, Now};
+use crate::access::Caller;
+
+/// Stored jobs have these texts, so a change of their wording must keep recognizing them. Two are followed by a user's name.
+pub(super) const RETRY_REQUESTED: &str = "retry requested by ";
+const CHANGED: &str = "the job's effects have changed: earlier retries do not count as approvals";
+const NOTIFIED: &str = "review the changed effects, and retry again to approve them: ";
+
+/// A longer log records no more changes, so that the job's end finds room. No retry counts from then on.
+const LOG_LINES_FOR_APPROVALS: usize = LOG_LINES_MAX / 2;
+
+/// A job's last planned round, until the next one has a plan.
+///
+/// It is not stored. If the master changes while the job looks for nodes, its effects count as changed.
+#[derive(Debug, Clone)]
+pub(super) struct LastRound {
+    outline: Option<Outline>,
+    /// The user whose retry has started the next round.
+    requester: Option<String>,
+}
+
+fn text_of(line: &LogLine) -> &str {
+    if let LogEntry::Text(text) = &line.entry { text } else { "" }
+}
+
+impl Job {
+    /// Lists the users who were notified of the last change of its effects; `None` if they have never changed.
+    fn notified_users(&self) -> Option<Vec<&str>> {
+        let changed = self.log.iter().rposition(|line| text_of(line) == CHANGED)?;
+        Some(self.log[changed..].iter().filter_map(|line| text_of(line).strip_prefix(NOTIFIED)).collect())
+    }
+
+    /// Returns why scripts would not see a retry by this caller, or `None` if they would.
+    pub fn why_no_approval(&self, caller: &Caller) -> Option<String> {
+        if self.log.len() >= LOG_LINES_FOR_APPROVALS {
+            return Some(
+                "its log is too long to record approvals; cancel it, and submit it again".to_owned(),
+            );
+        }
+        if self.notified_users()?.contains(&caller.job_user().as_str()) {
+            return None;
+        }
+        Some(format!("its effects have changed; read `gnt-job info {}`, and retry again", self.id()))
+    }
+
+    /// Records that a user's retry has met changed effects.
+    pub(super) fn notify_of_change(&mut self, user: &str, now: Now) {
+        self.log_for_approvals(format!("{NOTIFIED}{user}"), now);
+    }
+
+    fn log_for_approvals(&mut self, text: String, now: Now) {
+        if self.log.len() < LOG_LINES_FOR_APPROVALS {
+            self.log(now.wall_ms, Level::Warning, LogEntry::Text(text));
+        }
+    }
+}
+
+impl Engine {
+    /// Remembers the effects of a job that was deferred, before its plan is replaced.
+    pub(super) fn remember_round(&mut self, id: u64) {
+        let job = &self.jobs[&id];
+        let (Some(deferral), Some(prepared)) = (&job.deferral, job.prepared()) else { return };
+        if prepared.is_unplaced() {
+            return;
+        }
+        let requester = match job.log.last() {
+            Some(line) if deferral.is_retry_requested => text_of(line).strip_prefix(RETRY_REQUESTED),
+            Some(_) | None => None,
+        };
+        let round = LastRound { outline: Outline::of(prepared), requester: requester.map(str::to_owned) };
+        self.last_rounds.insert(id, round);
+    }
+
+    /// Forgets a job's retries unless its new plan has the effects of the last one. Returns whether it did.
+    pub(super) fn void_approvals_if_changed(&mut self, id: u64, now: Now) -> bool {
+        if self.jobs[&id].deferral.is_none() {
+            return false;
+        }
+        let last = self.last_rounds.remove(&id);
+        if let Some(LastRound { outline: Some(outline), .. }) = &last
+            && Outline::of(self.jobs[&id].work().0).as_ref() == Some(outline)
+        {
+            return false;
+        }
+
+        let job = self.job_mut(id);
+        let deferral = job.deferral.as_mut().expect("the job was deferred");
+        deferral.retried_by.clear();
+        deferral.retry_callers.clear();
+        // One line serves for all changes until somebody is notified. A placement can change in every round.
+        if job.notified_users().is_none_or(|users| !users.is_empty()) {
+            job.log_for_approvals(CHANGED.to_owned(), now);
+        }
+        if let Some(user) = last.and_then(|round| round.requester) {
+            job.notify_of_change(&user, now);
+        }
+        true
+    }
+}
