@@ -178,7 +178,7 @@ impl Lab for Real {
     }
 
     fn upload_blindly(&mut self, site: SiteId, name: &str) -> bool {
-        // Without the claim, the site takes itself for the writer. `offsite::takeovers` has the real release.
+        // Without the claim, the site takes itself for the writer.
         let claims = self.records(",name=this-remote-was-taken-over", ".id");
         let directory = self.vault.safe.path();
         let paths = |id: &String| (directory.join("repo/snapshots").join(id), directory.join(id));

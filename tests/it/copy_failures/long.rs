@@ -1,12 +1,10 @@
 //! The whole table, and its variants.
 
-use super::{
-    Failure, Operation,
-    case::check,
-    overlaps, rekey,
-    site::{Variant, released_programs},
+use super::{Failure, Operation, case::check, overlaps, rekey, site::Variant};
+use crate::{
+    harness::{node_programs::has_qemu_7, tools::not_run},
+    upgrade::previous,
 };
-use crate::harness::{node_programs::has_qemu_7, tools::not_run};
 
 const OF_SECONDARY: [Failure; 2] = [Failure::SecondaryDies, Failure::SecondaryHangs];
 
@@ -65,7 +63,7 @@ row!(node_move, NodeMove, job_killed: Plain JobKilled);
 row!(resync, Resync, guarded_secondary_dies: Guarded SecondaryDies, guarded_secondary_hangs: Guarded SecondaryHangs);
 
 #[test]
-fn captures_of_a_guest_that_0_2_0_started() {
+fn captures_of_a_guest_that_the_previous_release_started() {
     for operation in [Operation::Backup, Operation::Export, Operation::Snapshot] {
         OF_SECONDARY.into_iter().for_each(|failure| check(Variant::Upgraded, operation, failure));
     }
@@ -80,6 +78,6 @@ fn overlaps_under_qemu_10() {
 }
 
 #[test]
-fn rekey_points_with_0_2_0_on_either_end() {
-    rekey::migrate_there_and_back(Some(&released_programs()));
+fn rekey_points_with_the_previous_release_on_either_end() {
+    rekey::migrate_there_and_back(Some(&previous::programs()));
 }

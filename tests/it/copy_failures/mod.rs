@@ -13,8 +13,6 @@ mod site;
 mod slow_disk;
 mod switchover;
 
-pub(crate) use site::released_programs;
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Operation {
     Backup,

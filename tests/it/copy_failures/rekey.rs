@@ -37,16 +37,12 @@ pub(super) fn migrate_there_and_back(release: Option<&Path>) {
     if !rustix::process::geteuid().is_root() {
         return not_run("TLS connections with early rekey points: these need root");
     }
-    let site = Site::new(Variant::Plain);
+    let site = Site::new(if release.is_some() { Variant::Previous } else { Variant::Plain });
     let (cluster, setup) = (&site.cluster, preload(&site.cluster));
     let replace_program =
         |bin: &Path| format!("{setup}; shift; set -- {}/muster-devcluster \"$@\"", bin.display());
     restart_node(cluster, 2, &release.map_or(setup.clone(), replace_program));
     restart_node(cluster, 3, &setup);
-    if release.is_some() {
-        // A cluster with a node of an earlier release has been upgraded, and lacks the defaults of a new one.
-        cluster.ok("cluster modify -H cdrom_drive=default");
-    }
     // GnuTLS accepts at most eight key updates in a second.
     cluster.ok("cluster modify -H migration_bandwidth=8");
     let mut guest = site.add_guest(MIRRORED);

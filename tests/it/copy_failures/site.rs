@@ -1,23 +1,18 @@
 //! A cluster with its master on node1, web1 on node2, and web1's secondary or destination on node3.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-    time::Duration,
-};
+use std::{fs, path::PathBuf};
 
 use rustix::process::{Signal, kill_process};
 
 use super::guest::{Guest, assert_holds, kernel};
 use crate::{
     harness::{
-        cluster::{Cluster, start, wait_for},
+        cluster::{Cluster, wait_for},
         guests::{has_status, in_sync, processes_on},
         node_programs::{is_online, prefer, qemu_10, restart_node, start_node},
-        python::tests_dir,
     },
     recovery::is_protected,
+    upgrade::previous,
 };
 
 pub(super) const MIRRORED: &str = "-t mirror -n node2:node3 -s 80M";
@@ -29,15 +24,10 @@ pub(super) enum Variant {
     /// The mirror has a write guard.
     Guarded,
     Qemu10,
-    /// Release 0.2.0 starts the guest and its mirror, and is then upgraded.
+    /// The previous release starts the guest and its mirror, and is then upgraded.
     Upgraded,
-}
-
-/// Returns the directory with the programs of release 0.2.0.
-pub(crate) fn released_programs() -> PathBuf {
-    let (mut build, script) = (Command::new("flock"), tests_dir().join("releases/build.sh"));
-    build.arg(&script).arg(&script).arg("f737f81d");
-    Path::new(start(build, "").finish_within(Duration::from_secs(1500)).exits(0).stdout.trim()).join("bin")
+    /// A cluster of the previous release, which keeps its level.
+    Previous,
 }
 
 /// The table does not pass with I/O threads yet. `docs/internals/testing.md` says how to run it with them.
@@ -57,7 +47,7 @@ impl Site {
         let cluster = match variant {
             Variant::Plain | Variant::Qemu10 => Cluster::with(&ARGS),
             Variant::Guarded => Cluster::with(&[&ARGS[..], &["--masters", "3"]].concat()),
-            Variant::Upgraded => Cluster::of_build(&released_programs(), &ARGS, |_| {}),
+            Variant::Upgraded | Variant::Previous => Cluster::of_build(&previous::programs(), &ARGS, |_| {}),
         };
         let node_setup = (variant == Variant::Qemu10).then(|| prefer(&qemu_10(&cluster).join("bin")));
         if let Some(setup) = &node_setup {

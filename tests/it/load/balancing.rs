@@ -40,14 +40,3 @@ fn busy_guests_are_separated_on_request_and_within_the_rules() {
     wait_for("node2 is missed", || cluster.nodes()[1].not_reached.is_some());
     cluster.ok(by_load).says(&["Nothing to move", "no load is measured", "busy2"]);
 }
-
-mod long {
-    use crate::{copy_failures::released_programs, harness::cluster::Cluster, load::listed};
-
-    #[test]
-    fn a_cluster_of_0_2_0_has_no_load_to_weigh() {
-        let cluster = Cluster::of_build(&released_programs(), &["--nodes", "1"], |_| {});
-        assert_eq!(listed(&cluster, "node", "-o cpu_use,cpu_pressure,overloaded"), "?:?:?");
-        cluster.gnt("cluster balance --load -f").exits(1).says(&["the master is too old"]);
-    }
-}

@@ -13,6 +13,5 @@ mod runbook;
 pub(crate) mod s3;
 mod secrets;
 mod sftp;
-mod takeovers;
 mod uploads;
 pub(crate) mod vault;

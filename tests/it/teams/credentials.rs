@@ -110,30 +110,3 @@ fn with_login_user(line: &str) -> Command {
     command.args(["-c", &format!("printf 1 > /proc/self/loginuid && exec {line}")]);
     command
 }
-
-mod long {
-    use crate::{
-        copy_failures::released_programs,
-        harness::cluster::{Cluster, wait_for},
-    };
-
-    #[test]
-    fn release_0_2_0_never_gets_to_ignore_a_scope() {
-        let cluster = Cluster::of_build(&released_programs(), &["--nodes", "3", "--masters", "3"], |_| {});
-        let holder = super::Member { cluster: &cluster, token: format!("muster_{}", "0".repeat(64)) };
-        assert_eq!(
-            crate::harness::cluster::run(holder.command("node list")).says(&["muster-forwarded"]).stdout,
-            ""
-        );
-        let upgrade = |daemon| ["kill", "start"].map(|verb| cluster.devcluster(&[verb, daemon]).exits(0));
-        drop(["node1", "node2", "master2", "master"].map(upgrade));
-        if cluster.ok("cluster getmaster").stdout.trim() == "node3" {
-            cluster.gnt_at(1, "cluster master-failover -f").exits(0);
-        }
-        let add = || cluster.gnt("user add alice --no-password");
-        add().exits(1).says(&["node3 runs Muster 0.2.0", "upgrade it first"]);
-        drop(["node3", "master3"].map(upgrade));
-        wait_for("the user", || !add().stderr.contains("upgrade"));
-        cluster.ok("user list").says(&["alice"]);
-    }
-}

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     harness::{
-        cluster::{Cluster, devcluster_program, run, start},
+        cluster::{devcluster_program, run, start},
         python::{python, tests_dir},
     },
     tidy::files::{nothing_found, read, top},
@@ -27,15 +27,6 @@ fn current_interface() -> String {
     record.arg("--directory").arg(temp.path().join("hosts")).arg("--out").arg(temp.path());
     start(record, "").finish_within(RECORD_LIMIT).exits(0);
     fs::read_to_string(temp.path().join("interface.txt")).unwrap()
-}
-
-#[test]
-fn standby_and_resume_are_accepted_without_effect() {
-    let cluster = Cluster::up(1);
-    for flag in ["--standby", "--resume"] {
-        // It gets as far as any second daemon.
-        cluster.program("masterd", 1, &[flag]).exits(1).says(&["is in use by another process"]);
-    }
 }
 
 #[test]

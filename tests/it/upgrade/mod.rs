@@ -3,13 +3,11 @@
 mod crashes;
 mod from_0_2_0;
 mod from_0_3_0;
-mod incompatible;
 mod interface;
 mod listings;
 mod many_jobs;
 mod newer;
-mod old_master;
-pub(crate) mod real_releases;
+pub(crate) mod previous;
 mod recorded;
 mod state;
 
@@ -21,4 +19,6 @@ const FIRST_RAFT: &str = "8560023";
 const V0_2_0: &str = "f737f81d";
 /// Version 0.3.0, with store format 4.
 const V0_3_0: &str = "67e0b052";
+/// Version 0.4.0, with store format 5.
+const V0_4_0: &str = "3a25e6cf";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
