@@ -1,11 +1,13 @@
 """Daemons of one build on loopback addresses, in the directory layout of muster-devcluster, and `gnt` against them."""
 
 import contextlib
+import http.client
 import json
 import os
 import re
 import shlex
 import signal
+import ssl
 import subprocess
 import time
 from pathlib import Path
@@ -13,7 +15,7 @@ from pathlib import Path
 LIMIT_S = 120
 UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 JSON_TYPES = {bool: "boolean", int: "number", float: "number", str: "string", list: "array", dict: "object"}
-SUBGROUPS = ["token", "queue", "client-cert", "policy", "snapshot", "schedule", "maintenance", "watcher", "remote", "notify", "silence"]
+SUBGROUPS = ["token", "queue", "client-cert", "policy", "snapshot", "schedule", "maintenance", "watcher", "remote", "notify", "silence", "standby"]
 DIRECTORIES = {"state_dir": "state", "run_dir": "run", "hooks_dir": "hooks", "storage_dir": "storage", "os_dir": "os", "export_dir": "export"}
 
 
@@ -65,13 +67,10 @@ class Hosts:
         options = {"capture_output": True, "text": True, "timeout": LIMIT_S}
         return subprocess.run(command, env=env, cwd=self.directory, input=stdin, check=False, **options)
 
-    def offers(self, program, flag, *words):
-        return flag in self.run(program, *words, "--help").stdout
-
     def gnt(self, line, code=0, node=1, stdin=""):
         """Runs a command with --json, and notes the keys and types of what it prints."""
         words = shlex.split(line)
-        length = 3 if words[1] in SUBGROUPS else 2
+        length = 3 if words[1] in SUBGROUPS and words[0] != "user" else 2
         ended = self.run("gnt", *words[:length], "--json", *words[length:], node=node, stdin=stdin)
         if ended.returncode != code:
             raise RuntimeError(f"gnt {line}: exit code {ended.returncode}\n{ended.stdout}{ended.stderr}")
@@ -87,7 +86,7 @@ class Hosts:
         self.json_items.update(f"json {verb}: {item}" for item in json_items(shown))
         return value
 
-    def start(self, daemon, number, *arguments):
+    def start(self, daemon, number):
         node = self.node(number)
         for name in DIRECTORIES.values():
             (node / name).mkdir(parents=True, exist_ok=True)
@@ -101,7 +100,7 @@ class Hosts:
         config.write_text("".join(f'{key} = "{value}"\n' for key, value in settings.items()))
         socket = node / "run" / ("master.sock" if daemon == "masterd" else "node.sock")
         socket.unlink(missing_ok=True)
-        self.spawn((daemon, number), node / f"{daemon}.log", f"muster-{daemon}", "--config", config, *arguments)
+        self.spawn((daemon, number), node / f"{daemon}.log", f"muster-{daemon}", "--config", config)
         wait_for(f"{daemon} on node{number} listens", socket.exists)
 
     def spawn(self, key, log, program, *arguments):
@@ -110,6 +109,33 @@ class Hosts:
         env["MUSTER_SOCKET"] = str(self.node(1) / "run/master.sock")
         with log.open("a") as output:
             self.daemons[key] = subprocess.Popen([self.programs / program, *arguments], env=env, stdout=output, stderr=output)
+
+    def start_web(self):
+        self.write("web/users", "admin admin write\n", 0o600)
+        self.write("web/web.log", "")
+        directory = self.directory / "web"
+        self.write("web/web.toml", f'listen = "{self.network}.1:5080"\nusers = "{directory}/users"\nstate_dir = "{directory}"\n')
+        self.spawn("web", directory / "web.log", "muster-web", "--config", directory / "web.toml")
+        wait_for("muster-web listens", lambda: "serving address" in (directory / "web.log").read_text())
+
+    def request(self, method, path, headers, body=None):
+        context = ssl.create_default_context(cafile=None)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        connection = http.client.HTTPSConnection(f"{self.network}.1", 5080, context=context, timeout=LIMIT_S)
+        try:
+            connection.request(method, path, body, headers)
+            answer = connection.getresponse()
+            return answer.status, answer.read().decode()
+        finally:
+            connection.close()
+
+    def kill_qemu(self, number):
+        """Ends the guests and replica servers of a node."""
+        for path in Path("/proc").glob("[0-9]*/cmdline"):
+            with contextlib.suppress(OSError):
+                words = path.read_text(errors="replace").split("\0")
+                if "qemu-" in words[0] and any(f"{self.node(number)}/" in word for word in words):
+                    os.kill(int(path.parent.name), signal.SIGKILL)
 
     def stop(self, key):
         daemon = self.daemons.pop(key)
@@ -125,4 +151,6 @@ class Hosts:
                         os.kill(int(environ.parent.name), ending)
         for daemon in self.daemons.values():
             daemon.wait(LIMIT_S)
+        for number in [1, 2]:
+            self.kill_qemu(number)
         self.killed_at = self.killed_at or int(time.time())

@@ -4,6 +4,7 @@
 #   state.tar.xz    the directories of all hosts after a power failure, a backup, and a client certificate
 #   listings.json   what each --json listing printed
 #   interface.txt   the release's interface, one item a line
+#   sister/         the state and listings of a second cluster, which runs QEMU
 #
 #   tests/releases/record.sh COMMIT NETWORK
 #
@@ -14,7 +15,7 @@ cd "$(dirname "$0")/../.."
     echo "usage: tests/releases/record.sh COMMIT NETWORK" >&2
     exit 2
 }
-tests/groups/prepare.sh tools python qemu-img restic
+tests/groups/prepare.sh tools python qemu restic
 release=$(tests/releases/build.sh "$1")
 # In namespaces of its own, the recording has neither this machine's name nor this user's.
 exec unshare --map-root-user --uts --mount tests/.cache/venv/bin/python tests/releases/record.py \

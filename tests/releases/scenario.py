@@ -1,10 +1,15 @@
 """The cluster that is recorded: one of every kind of record, and a job of nearly every operation.
 
-Every line must work with every release, or be guarded by `hosts.offers`. tests/it/upgrade relies on the names.
+Every line must work with the previous release and with this build. tests/it/upgrade relies on the names.
 """
 
+import base64
+import hmac
+import json
 import re
 import shlex
+import shutil
+import socket
 import time
 
 from hosts import UUID, wait_for
@@ -63,7 +68,6 @@ instance add --dry-run -t diskless -n node1 -o none dry1
 cluster modify --hooks-version 1
 """
 
-# Releases from 0.2.0 on.
 PARAMETERS_AND_DEVICES = """
 cluster modify -H kvm:disk_discard=ignore -B auto_balance=false -D drbd:resync-rate=1024 --specs-cpu-count max=64
 group modify --specs-disk-count max=8 rack2
@@ -77,7 +81,7 @@ instance add -t diskless -n node1 -o none --no-start offline1
 instance modify --offline offline1
 """
 
-# Releases from 0.2.0 on. `write INSTANCE TEXT` puts the text at the start of the first disk.
+# `write INSTANCE TEXT` puts the text at the start of the first disk.
 STORAGE_AND_AUTOMATION = """
 storage add nas sharedfile dir={pool}
 storage add vg lvm vg=absent -g rack2 --no-check
@@ -116,7 +120,7 @@ hooks policy set instance-start-post.d redeliver=on
 cluster watcher info
 """
 
-# Releases from 0.3.0 on. `> FILE` keeps the output, and `tpm INSTANCE TEXT` puts the text at the start of a TPM's state.
+# `> FILE` keeps the output, and `tpm INSTANCE TEXT` puts the text at the start of a TPM's state.
 TEAMS_AND_REMOTES = """
 project add shop --quota instances=3,memory=8G --networks lan
 user add alice --groups shoppers --password-stdin
@@ -153,27 +157,57 @@ cluster silence add --code ENODEN1 --for 30d --reason recorded
 cluster audit
 """
 
+FIREWALL_IMAGES_AND_BATCHES = """
+firewall add www --rule 'in tcp/80,443 from any' --rule 'out any to any'
+firewall add sql --rule 'in tcp/5432 from group:www'
+firewall modify --add-rule 'in tcp/22 from 198.51.100.0/24' sql
+firewall add shop.own --rule 'in icmp from any'
+firewall add spare
+firewall remove spare
+network add --network 203.0.113.0/24 dmz
+network connect --nic-parameters mode=bridged,link=br2 dmz default
+network modify --security-groups www dmz
+instance add -t file -n node1 -s 1M -o marker --network dmz --ip pool --tags batched --no-start front1
+instance add -t file -n node1 -s 1M -o marker --network lan --ip pool --tags batched --no-start back1
+instance modify --net 0:security_groups=sql back1
+project modify shop --allow drills,images --quota images=10M
+os add --project shop shop.appliance appliance.raw
+os capture back1 golden
+backup schedule add -n node1 --tags batched --at {in_twelve_hours} --remote vault together
+cluster watcher pause 1h
+backup export -n node1 --schedule together front1
+backup export -n node1 --schedule together back1
+cluster watcher continue
+"""
+
+# The sister cluster runs QEMU, and uploads the source of a standby instance.
+SISTER = """
+cluster modify --accel tcg
+cluster watcher pause 1d
+instance add -t file -n node1 -s 1M -m 32M --no-nics -o marker --no-start far1
+backup remote add -n node1 --new-key {key} afar {pool}/afar
+backup export -n node1 --remote afar far1
+"""
+
+STANDBY = """
+backup remote add -n node1 --key-file afar.key afar {pool}/afar
+cluster watcher pause 1h
+backup standby follow --every 1d -B vcpus=2 afar
+backup standby update -n node2 far1
+cluster watcher continue
+backup promote --all --dry-run
+"""
+
 LISTS = ["node list", "node pending", "instance list", "backup list", "job list", "group list", "network list", "os list", "os diagnose"]
 LISTS += ["hooks list", "hooks history", "hooks diff", "hooks policy list", "cluster client-cert list"]
 REPORTS = ["cluster info", "cluster getmaster", "cluster list-tags", "cluster search-tags .", "node info", "instance info", "group info"]
 REPORTS += ["network info", "os info", "node list-tags node2", "instance list-tags db1", "group list-tags rack2", "network list-tags lan"]
-LISTS_WITH_POOLS = ["storage list", "instance snapshot list", "backup schedule list", "backup schedule status", "filter list"]
-REPORTS_WITH_POOLS = ["storage info nas", "os info cloud"]
-LISTS_WITH_PROJECTS = ["project list", "user list", "grant list", "token list", "backup remote list", "cluster notify list"]
-LISTS_WITH_PROJECTS += ["cluster silence list"]
-REPORTS_WITH_PROJECTS = ["project info shop", "backup remote backups vault --instance shop1"]
-
-
-def has_projects(hosts):
-    return hosts.offers("gnt", "--project", "instance", "add")
-
-
-def has_pools(hosts):
-    return hosts.offers("gnt", "--pool", "instance", "add")
-
-
-def lists(hosts):
-    return LISTS + LISTS_WITH_POOLS * has_pools(hosts) + LISTS_WITH_PROJECTS * has_projects(hosts)
+LISTS += ["storage list", "instance snapshot list", "backup schedule list", "backup schedule status", "filter list"]
+REPORTS += ["storage info nas", "os info cloud"]
+LISTS += ["project list", "user list", "grant list", "token list", "backup remote list", "cluster notify list"]
+LISTS += ["cluster silence list", "firewall list", "backup standby list"]
+REPORTS += ["project info shop", "backup remote backups vault --instance shop1", "backup remote backups vault --instance back1"]
+REPORTS += ["firewall info", "firewall explain front1 back1 tcp/5432", "os info shop.appliance"]
 
 
 def fields(hosts, command):
@@ -182,30 +216,21 @@ def fields(hosts, command):
     return re.search(r"Known fields: ([\w./, -]+)", refusal).group(1).split(", ")
 
 
-def build(hosts):
+def build(hosts, sister):
     write_site(hosts)
-    for number in [1, 2, 3, 4]:
-        hosts.start("noded", number)
-    hosts.start("masterd", 1)
-    # Its socket exists before it serves, and `gnt` exits with 3 until then.
-    wait_for("the master serves", lambda: hosts.run("gnt", "node", "list").returncode != 3)
-    hosts.gnt("cluster init --hypervisor fake dev")
-    for number in [2, 3, 4]:
-        token = hosts.gnt("node token create")["token"]
-        hosts.run("muster-noded", "join", "--config", hosts.node(number) / "noded.toml", "--token-file", "-", stdin=token).check_returncode()
+    initialise(hosts, "--hypervisor fake dev", [2, 3, 4])
     hosts.gnt("node add node2")
     hosts.gnt("node add node3")
     change_masters(hosts)
     hosts.gnt("hooks sync")
     for line in OPERATIONS.strip().splitlines():
         hosts.gnt(line.replace("EXPORT", hosts.gnt("backup list -o uuid")[0]["uuid"]) if "EXPORT" in line else line)
-    if hosts.offers("gnt", "--no-nics", "instance", "add"):
-        for line in PARAMETERS_AND_DEVICES.strip().splitlines():
-            hosts.gnt(line)
-    if has_pools(hosts):
-        add_storage_and_automation(hosts)
-    if has_projects(hosts):
-        add_teams_and_remotes(hosts)
+    play(hosts, PARAMETERS_AND_DEVICES)
+    add_storage_and_automation(hosts)
+    add_teams_and_remotes(hosts)
+    add_firewall_images_and_batches(hosts)
+    add_second_factor(hosts)
+    add_standby_instance(hosts, sister)
     fail(hosts)
     hosts.gnt("node token create")
     hosts.gnt("job archive 1 2 3 4")
@@ -214,6 +239,18 @@ def build(hosts):
         hosts.gnt(line)
     for line in ["cluster command -n node1 /bin/true", "hooks lint hooks-source", "hooks init --dir examples", "hooks explain instance shutdown web1"]:
         hosts.gnt(line)
+
+
+def initialise(hosts, arguments, joining):
+    for number in [1, *joining]:
+        hosts.start("noded", number)
+    hosts.start("masterd", 1)
+    # Its socket exists before it serves, and `gnt` exits with 3 until then.
+    wait_for("the master serves", lambda: hosts.run("gnt", "node", "list").returncode != 3)
+    hosts.gnt(f"cluster init {arguments}")
+    for number in joining:
+        token = hosts.gnt("node token create")["token"]
+        hosts.run("muster-noded", "join", "--config", hosts.node(number) / "noded.toml", "--token-file", "-", stdin=token).check_returncode()
 
 
 def add_storage_and_automation(hosts):
@@ -230,6 +267,94 @@ def add_storage_and_automation(hosts):
 def add_teams_and_remotes(hosts):
     hosts.write("secret", "the secret of the recorded targets\n")
     play(hosts, TEAMS_AND_REMOTES)
+
+
+def add_firewall_images_and_batches(hosts):
+    hosts.write("appliance.raw", "image of the shop".ljust(4096, "\0"))
+    play(hosts, FIREWALL_IMAGES_AND_BATCHES)
+
+    def uploaded():
+        return {task["instance"] for task in hosts.gnt("backup status") if task["task"] == "upload" and task["status"] == "ok"}
+
+    wait_for("the batch is uploaded", lambda: uploaded() >= {"front1", "back1"})
+
+
+def add_second_factor(hosts):
+    """Sets up carol's factor, and uses the first recovery code. clients/carol.factor has the key and the codes."""
+
+    def log_in(code_for):
+        headers = {"Content-Type": "application/x-www-form-urlencoded", "Sec-Fetch-Site": "same-origin"}
+        challenge = hosts.request("POST", "/console/login", headers, "name=carol&password=carol")[1]
+        ticket = re.search(r'name="ticket" value="([^"]+)', challenge)[1]
+        status, page = hosts.request("POST", "/console/login", headers, f"ticket={ticket}&code={code_for(challenge)}")
+        if status not in [200, 303]:
+            raise RuntimeError(f"login of carol: status {status}\n{page}")
+        return challenge + page
+
+    def key_in(page):
+        return re.search(r'id="key">([^<]+)', page)[1]
+
+    hosts.gnt("user add carol --password-stdin", stdin="carol\n")
+    play(hosts, "grant add --user carol --role reader\nuser policy --second-factor required\nuser modify robot --second-factor optional")
+    hosts.start_web()
+    pages = log_in(lambda challenge: one_time_code(key_in(challenge)))
+    recovery_codes = re.search(r'id="codes">([^<]+)', pages)[1].split()
+    log_in(lambda _: recovery_codes[0])
+    hosts.stop("web")
+    hosts.write("clients/carol.factor", "\n".join([key_in(pages), *recovery_codes, ""]))
+
+
+def one_time_code(key):
+    """Computes the present code by RFC 6238."""
+    mac = hmac.digest(base64.b32decode(key + "=" * (-len(key) % 8)), (int(time.time()) // 30).to_bytes(8, "big"), "sha1")
+    return f"{int.from_bytes(mac[mac[-1] & 15 :][:4], 'big') % 2**31 % 10**6:06}"
+
+
+def add_standby_instance(hosts, sister):
+    """Follows far1 of the sister cluster. pool/afar.next is the remote after a second upload, which the standby has not seen."""
+    write_site(sister)
+    initialise(sister, "--hypervisor qemu sister", [2])
+    sister.gnt("node add node2")
+    play(sister, SISTER.format(key=hosts.directory / "afar.key", pool=hosts.pool_link))
+    remote = hosts.directory / "pool/afar"
+    shutil.copytree(remote, remote.with_suffix(".first"))
+    with volume_file(sister, "far1").open("r+") as disk:
+        disk.write("second".ljust(16))
+    play(sister, "backup export -n node1 --remote afar far1\nbackup remote remove -f afar")
+    remote.rename(remote.with_suffix(".next"))
+    remote.with_suffix(".first").rename(remote)
+    play(hosts, STANDBY)
+
+
+def volume_file(hosts, instance):
+    volume = hosts.gnt(f"instance list -o disk.volumes {instance}")[0]["disk.volumes"][0]
+    return next((hosts.node(1) / "storage").glob(f"{volume}*"))
+
+
+def save_bitmap(sister):
+    """Leaves lag1 stopped, with one chunk that it wrote at 2 MiB while its secondary was down."""
+
+    def info():
+        return sister.run("gnt", "instance", "info", "lag1").stdout
+
+    sister.gnt("instance add -t mirror -n node1:node2 -s 4M -m 32M --no-nics -o marker -B on_failure=none lag1")
+    wait_for("the mirror is in sync", lambda: "consistent (in sync)" in info())
+    sister.stop(("noded", 2))
+    sister.kill_qemu(2)
+    uuid = sister.gnt("instance list -o uuid lag1")[0]["uuid"]
+    with socket.socket(socket.AF_UNIX) as monitor:
+        monitor.connect(str(sister.node(1) / f"run/{uuid}.o"))
+        answers = (answer for answer in map(json.loads, monitor.makefile()) if "id" in answer)
+
+        def execute(command, arguments):
+            monitor.sendall(json.dumps({"execute": command, "arguments": arguments, "id": 1}).encode())
+            return next(answers)["return"]
+
+        execute("qmp_capabilities", {})
+        device = execute("query-block", {})[0]["qdev"]
+        execute("human-monitor-command", {"command-line": f'qemu-io -d {device} "write -q -P 7 2M 4k"'})
+    wait_for("the replica is stale", lambda: "stale" in info())
+    sister.gnt("instance shutdown --timeout 0 lag1")
 
 
 def play(hosts, lines):
@@ -269,15 +394,11 @@ def write_site(hosts):
 
 def change_masters(hosts):
     """Makes node2 the master and node1 again, so that node2 keeps whatever a former master keeps."""
-    has_raft = hosts.offers("gnt", "--no-voting", "cluster", "master-failover")
-    for number in [2, 3] if has_raft else [2]:
-        hosts.start("masterd", number, *([] if has_raft else ["--standby"]))
+    for number in [2, 3]:
+        hosts.start("masterd", number)
         hosts.gnt(f"node modify --master-candidate yes node{number}")
     hosts.gnt("cluster master-failover -f", node=2)
-    if not has_raft:
-        hosts.stop(("masterd", 1))
-        hosts.start("masterd", 1, "--standby")
-    wait_for("node1 knows the master", lambda: not has_raft or hosts.run("gnt", "node", "list").returncode == 0)
+    wait_for("node1 knows the master", lambda: hosts.run("gnt", "node", "list").returncode == 0)
     hosts.gnt("cluster master-failover -f")
 
 
@@ -300,16 +421,14 @@ def listings(hosts):
     """Returns what each listing prints, with all of its fields."""
     hosts.gnt("node list --live")
     last_job = max(job["id"] for job in hosts.gnt("job list -o id"))
-    commands = [f"{command} -o {','.join(fields(hosts, command))}" for command in lists(hosts)]
-    commands += REPORTS + REPORTS_WITH_POOLS * has_pools(hosts) + REPORTS_WITH_PROJECTS * has_projects(hosts)
+    commands = [f"{command} -o {','.join(fields(hosts, command))}" for command in LISTS]
+    commands += REPORTS
     commands += [f"job info {job}" for job in range(1, last_job + 1)]
     return {command: hosts.gnt(command) for command in commands}
 
 
-def has_call(calls, job):
-    """Releases before 0.2.0 have a file for each call, and later ones a journal."""
-    journal = calls / "journal"
-    return any(calls.glob(f"{job}-*")) or journal.exists() and f" record {job}-" in journal.read_text()
+def listings_of_sister(sister):
+    return {command: sister.gnt(command) for command in ["instance info", "backup list"]}
 
 
 def leave_jobs_waiting(hosts):
@@ -329,11 +448,11 @@ def leave_jobs_waiting(hosts):
 
 def leave_jobs_unfinished(hosts):
     """Leaves a job in a step, and one that waits in a paused queue."""
-    if has_pools(hosts):
-        leave_jobs_waiting(hosts)
+    leave_jobs_waiting(hosts)
     hosts.write("node2/state/node/faults.toml", "[guest_reboot]\ndelay_ms = 600000\n")
     job = hosts.gnt("instance reboot --submit --reason unfinished web1")["id"]
-    wait_for("the reboot has reached its node", lambda: has_call(hosts.node(2) / "state/node/calls/node", job))
+    journal = hosts.node(2) / "state/node/calls/node/journal"
+    wait_for("the reboot has reached its node", lambda: f" record {job}-" in journal.read_text())
     (hosts.node(2) / "state/node/faults.toml").unlink()
     hosts.gnt("cluster queue pause")
     hosts.gnt("cluster add-tags --submit --reason unfinished waited")

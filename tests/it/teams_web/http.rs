@@ -19,9 +19,9 @@ const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocke
 
 /// A user's credentials, as header lines.
 #[derive(Default)]
-pub(super) struct Client(String);
+pub(crate) struct Client(String);
 
-pub(super) struct Reply {
+pub(crate) struct Reply {
     pub(super) status: u16,
     /// Head and body, as far as they have been read.
     pub(super) text: String,
@@ -49,7 +49,7 @@ impl Client {
         self.send(web, "GET", path, "")
     }
 
-    pub(super) fn post(&self, web: &Web, path: &str, body: &str) -> Reply {
+    pub(crate) fn post(&self, web: &Web, path: &str, body: &str) -> Reply {
         self.send(web, "POST", path, body)
     }
 
@@ -113,7 +113,7 @@ impl Reply {
     }
 
     #[track_caller]
-    pub(super) fn between(&self, start: &str, end: &str) -> &str {
+    pub(crate) fn between(&self, start: &str, end: &str) -> &str {
         self.text.split_once(start).and_then(|(_, rest)| rest.split_once(end)).expect(&self.text).0
     }
 
@@ -122,7 +122,7 @@ impl Reply {
     }
 
     #[track_caller]
-    pub(super) fn is(self, status: u16) -> Self {
+    pub(crate) fn is(self, status: u16) -> Self {
         assert_eq!(self.status, status, "{}", self.text);
         self
     }
@@ -134,7 +134,7 @@ impl Reply {
     }
 
     #[track_caller]
-    pub(super) fn lacks(self, text: &str) -> Self {
+    pub(crate) fn lacks(self, text: &str) -> Self {
         assert!(!self.text.contains(text), "{text:?} is in {}", self.text);
         self
     }

@@ -15,13 +15,17 @@ use crate::{
 
 /// Returns the code of the period that is `ahead` periods from now.
 fn code(key: &str, ahead: u32) -> String {
+    run(code_command(key, ahead)).exits(0).stdout.trim().to_owned()
+}
+
+pub(crate) fn code_command(key: &str, ahead: u32) -> Command {
     let program = "import base64, hmac, sys, time
 key = base64.b32decode(sys.argv[1] + '=' * (-len(sys.argv[1]) % 8))
 mac = hmac.digest(key, (int(time.time()) // 30 + int(sys.argv[2])).to_bytes(8, 'big'), 'sha1')
 print('%06d' % (int.from_bytes(mac[mac[-1] & 15:][:4], 'big') % 2**31 % 10**6))";
     let mut python = Command::new("python3");
     python.args(["-c", program, key, &ahead.to_string()]);
-    run(python).exits(0).stdout.trim().to_owned()
+    python
 }
 
 fn challenge(web: &Web) -> Reply {

@@ -118,8 +118,8 @@ fn code_cites_pages_that_exist() {
     for source in
         ["rs", "sh", "toml", "proto", "py", "postinst", "service", "txt", "yml"].into_iter().flat_map(sources)
     {
-        // These name missing pages on purpose, or the pages of old releases.
-        if ["tests/it/tidy/docs.rs", "tests/releases/interface.py"].contains(&source.path.as_str()) {
+        // This file names missing pages on purpose.
+        if source.path == "tests/it/tidy/docs.rs" {
             continue;
         }
         for word in source.text.split(|c: char| !c.is_alphanumeric() && !"/.-_".contains(c)) {

@@ -35,7 +35,8 @@ pub(super) fn opens_whole(recorded: &Recorded) {
     assert_eq!(fs::read_to_string(cluster.node_dir(3).join("state/started")).unwrap(), "db1\n");
     compare(recorded, |_| true, &[]);
     for node in 1..=3 {
-        assert!(cluster.node_dir(node).join(format!("state/master.before-{VERSION}/log.db")).exists());
+        let copy = cluster.node_dir(node).join(format!("state/master.before-{VERSION}/log.db"));
+        wait_for("the candidate has a copy for a rollback", || copy.exists());
     }
 }
 

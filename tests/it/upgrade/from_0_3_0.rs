@@ -21,18 +21,22 @@ use crate::{
 #[test]
 fn a_cluster_of_67e0b052_opens_whole_and_works() {
     let recorded = Recorded::unpack(V0_3_0, SOON_S);
-    let cluster = &recorded.cluster;
     opens_whole(&recorded);
-    credentials_keep_their_rights(&recorded);
+    teams_and_remotes_work(&recorded);
+    storage_and_automation_work(&recorded);
+}
+
+pub(super) fn teams_and_remotes_work(recorded: &Recorded) {
+    let cluster = &recorded.cluster;
+    credentials_keep_their_rights(recorded);
     the_remote_is_restored_and_continued(cluster);
     the_webhook_has_its_secrets(cluster);
     for target in ["tickets", "ops", "alive"] {
         cluster.ok(&format!("cluster notify remove {target}"));
     }
-    storage_and_automation_work(&recorded);
 }
 
-fn with_token(cluster: &Cluster, file: &str, line: &str) -> Output {
+pub(super) fn with_token(cluster: &Cluster, file: &str, line: &str) -> Output {
     let mut command = cluster.gnt_command(&Vec::from_iter(line.split_whitespace()));
     command.env("MUSTER_TOKEN_FILE", cluster.dir().join(file).with_extension("token"));
     run(command)

@@ -1,10 +1,12 @@
-//! Nothing of a released interface disappears: the recorder lists this build's interface as it listed each release's.
+//! Nothing of the previous release's interface disappears unless the changelog names it. The recorder lists this build's
+//! interface as it listed that release's.
 
-use std::{collections::BTreeSet, fs, process::Command, time::Duration};
+use std::{fs, process::Command, time::Duration};
 
 use super::{
-    BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, VERSION,
+    V0_4_0, VERSION,
     recorded::{lock_network, release_dir},
+    removals::unannounced,
 };
 use crate::{
     harness::{
@@ -49,38 +51,46 @@ fn every_program_names_its_version_and_commit() {
     }
 }
 
+fn released_interface() -> String {
+    fs::read_to_string(release_dir(V0_4_0).join("interface.txt")).unwrap()
+}
+
+#[test]
+fn the_recording_has_every_kind_of_item() {
+    let names = unannounced(&released_interface(), "", "");
+    for name in [
+        "gnt backup standby follow",
+        "gnt backup promote --planned",
+        "gnt cluster masterfailover",
+        "gnt MUSTER_MASTER",
+        "gnt firewall list -o name",
+        "gnt backup standby list --json $[].generation",
+        "gnt instance list Status",
+        "muster-masterd listen",
+        "GET /2/instances $[].name",
+        "muster_problems",
+        "v2 OP_INSTANCE_PROMOTE: INSTANCE_NAME",
+        "FirewallService.ExplainConnection",
+        "InstanceAdd.memory_mib",
+        "JobStatus.JOB_STATUS_SUCCESS",
+        "watch_events",
+    ] {
+        assert!(names.contains(name), "{name}");
+    }
+}
+
 mod labs {
     use super::*;
 
     #[test]
-    fn nothing_of_a_released_interface_is_gone() {
+    fn nothing_of_the_released_interface_is_gone_unannounced() {
         if !crate::offsite::vault::has_fuse() {
             return;
         }
-        let current = current_interface();
-        let current: BTreeSet<&str> = current.lines().collect();
-        let conflicts = read("tests/releases/conflicts.txt");
-        let conflicts: Vec<&str> =
-            conflicts.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
-        let (mut findings, mut unused) = (Vec::new(), BTreeSet::from_iter(conflicts.iter().copied()));
-        for (release, conflicts) in
-            [(BEFORE_RAFT, &conflicts[..]), (FIRST_RAFT, &[]), (V0_2_0, &[]), (V0_3_0, &[])]
-        {
-            let released = fs::read_to_string(release_dir(release).join("interface.txt")).unwrap();
-            for kind in ["verb", "flag", "json", "field", "column", "protobuf", "rpc", "key", "hook"] {
-                assert!(
-                    released.contains(&format!("\n{kind} ")) || released.starts_with(kind),
-                    "{release} has no {kind}"
-                );
-            }
-            for item in released.lines().filter(|item| !current.contains(item)) {
-                match conflicts.iter().find(|conflict| item.starts_with(**conflict)) {
-                    Some(conflict) => drop(unused.remove(conflict)),
-                    None => findings.push(format!("gone since {release}: {item}")),
-                }
-            }
-        }
-        findings.extend(unused.iter().map(|conflict| format!("no conflict any more: {conflict}")));
-        nothing_found(&findings);
+        let changelog = read("CHANGELOG.md");
+        let (since_the_release, _) = changelog.split_once("\n## 0.4.0").unwrap();
+        let gone = unannounced(&released_interface(), &current_interface(), since_the_release);
+        let advice = |name| format!("restore `{name}`, or name it under \"Removed\" in CHANGELOG.md");
+        nothing_found(&Vec::from_iter(gone.into_iter().map(advice)));
     }
 }

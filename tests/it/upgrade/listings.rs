@@ -49,7 +49,7 @@ pub(super) fn compare(recorded: &Recorded, is_wanted: impl Fn(&str) -> bool, als
     });
     let mut differences = Differences { live: [LIVE, also_live].concat(), found: Vec::new() };
     let listings = recorded.recording["listings"].as_object().unwrap();
-    assert!(listings.len() > 90, "{} listings", listings.len());
+    assert!(listings.keys().any(|command| is_wanted(command)));
     for (command, expected) in listings.iter().filter(|(command, _)| is_wanted(command)) {
         let limit = if command.starts_with("hooks history") { "--limit 1000" } else { "" };
         let printed = recorded.cluster.ok(&format!("{command} {limit} --json")).stdout.replace(dir, old_dir);

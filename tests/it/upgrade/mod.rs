@@ -3,12 +3,14 @@
 mod crashes;
 mod from_0_2_0;
 mod from_0_3_0;
+mod from_0_4_0;
 mod interface;
 mod listings;
 mod many_jobs;
 mod newer;
 pub(crate) mod previous;
 mod recorded;
+mod removals;
 mod state;
 
 /// The release before Raft, with store format 2.

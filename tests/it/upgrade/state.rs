@@ -4,7 +4,9 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, VERSION, listings::compare, recorded::Recorded};
+use super::{
+    BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, V0_4_0, VERSION, listings::compare, recorded::Recorded,
+};
 use crate::{
     harness::{
         cluster::{Cluster, wait_for},
@@ -165,6 +167,11 @@ fn opens_after_expiry(release: &'static str) {
 }
 
 #[test]
+fn a_backup_of_3a25e6cf_is_restored() {
+    backup_is_restored(V0_4_0);
+}
+
+#[test]
 fn a_backup_of_67e0b052_is_restored() {
     backup_is_restored(V0_3_0);
 }
@@ -183,7 +190,7 @@ fn backup_is_restored(release: &'static str) {
         // The CA files that its backups need are still there.
         fs::remove_file(cluster.node_dir(1).join("state/master/cluster.db")).unwrap();
     }
-    if [V0_2_0, V0_3_0].contains(&release) {
+    if [V0_2_0, V0_3_0, V0_4_0].contains(&release) {
         // It holds only the staged generation of a job that began after the backup.
         let exports = cluster.node_dir(2).join("export");
         fs::remove_dir_all(&exports).and_then(|()| fs::create_dir(&exports)).unwrap();
@@ -203,7 +210,7 @@ fn backup_is_restored(release: &'static str) {
     let is_remotes = |command: &str| command.starts_with("backup remote list");
     compare(&recorded, |command| !is_remotes(command), &[]);
     compare(&recorded, is_remotes, &["mode"]);
-    if release == V0_3_0 {
+    if [V0_3_0, V0_4_0].contains(&release) {
         cluster.ok("backup remote list -o mode").says(&["read-only"]);
     }
     recorded.remote("clients/ci", "instance reboot db1").exits(0);
