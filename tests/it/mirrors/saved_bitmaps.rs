@@ -30,7 +30,10 @@ fn change(cluster: &Cluster, mib: u64) {
 
 /// Returns a cluster in which web1 has 64 MiB of data on node2 and node3, and empty bitmaps.
 fn site(size: &str) -> Cluster {
-    let cluster = cluster(3);
+    add_guest(cluster(3), size)
+}
+
+fn add_guest(cluster: Cluster, size: &str) -> Cluster {
     cluster.ok(&format!(
         "instance add -t mirror -n node2:node3 -s {size} -m 32M --no-nics -o none -B on_failure=none --ignore-capacity web1"
     ));
@@ -157,6 +160,25 @@ fn the_bitmap_of_a_disk_of_2_tib_is_saved_and_one_of_holes_is_not_followed() {
 
 mod long {
     use super::*;
+    use crate::upgrade::previous;
+
+    #[test]
+    fn a_bitmap_of_the_previous_release_outlasts_the_upgrade() {
+        let cluster =
+            Cluster::of_build(&previous::programs(), &["--nodes", "3", "--hypervisor", "qemu"], |_| {});
+        cluster.ok("cluster modify --accel tcg");
+        let cluster = add_guest(cluster, "64M");
+        lose_secondary(&cluster, 1);
+        stop(&cluster);
+        for daemon in ["node1", "node2", "master"] {
+            previous::upgrade(&cluster, daemon);
+        }
+        crate::harness::node_programs::is_online(&cluster, 2);
+        cluster.ok("instance start web1");
+        change(&cluster, 7);
+        assert_eq!(resync(&cluster), ("bitmap".to_owned(), 2 * CHUNK));
+        copies_are_identical(&cluster, "web1");
+    }
 
     /// Cuts node2's power at each step of a command in turn, until it completes. Returns the steps.
     fn cut_at_each_step(command: &str, prepare: fn(&Cluster)) -> Option<Vec<String>> {

@@ -31,6 +31,9 @@ const LIVE: &[&str] = &[
     "copy",
 ];
 
+/// Keys that the changelog names as removed. They held no data of their own.
+const REMOVED: [&str; 2] = ["made_good", "successor"];
+
 /// The keys of `gnt-storage` that describe the file system of the machine that runs the test.
 const POOL_SPACE: [&str; 3] = ["size", "free", "used"];
 
@@ -140,6 +143,7 @@ impl Differences<'_> {
             (Value::Object(expected), Value::Object(found)) => {
                 for (key, expected) in expected {
                     match found.get(key) {
+                        None if REMOVED.contains(&key.as_str()) => {}
                         None => self.found.push(format!("{path}.{key} is missing")),
                         Some(_) if self.live.contains(&key.as_str()) && !path.contains("hooks") => {}
                         Some(_) if path.starts_with("storage") && POOL_SPACE.contains(&key.as_str()) => {}

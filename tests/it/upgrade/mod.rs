@@ -11,6 +11,7 @@ mod newer;
 pub(crate) mod previous;
 mod recorded;
 mod removals;
+mod rolling;
 mod state;
 
 /// The release before Raft, with store format 2.
