@@ -77,7 +77,7 @@ impl From<CallId> for String {
     }
 }
 
-/// SHA-256 of a request's content, in hexadecimal.
+/// SHA-256 of a request's content, in hexadecimal. From version 2 of the content's encoding, `VERSION:` precedes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RequestDigest(String);
@@ -86,6 +86,20 @@ impl RequestDigest {
     /// The digest of an encoded request. What may differ in a repeat (epoch, serial) is to be left out of the bytes.
     pub fn of(content: &[u8]) -> Self {
         RequestDigest(hex_of(&Sha256::digest(content)))
+    }
+
+    /// Like [`RequestDigest::of`], for a later version of the encoding.
+    pub fn versioned(version: u32, content: &[u8]) -> Self {
+        RequestDigest(format!("{version}:{}", Self::of(content).0))
+    }
+
+    fn version(&self) -> &str {
+        self.0.split_once(':').map_or("1", |(version, _)| version)
+    }
+
+    /// Whether the two are known to be of different requests. Digests of different versions cannot be compared.
+    pub(crate) fn contradicts(&self, other: &Self) -> bool {
+        self.version() == other.version() && self != other
     }
 }
 

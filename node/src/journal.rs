@@ -12,7 +12,8 @@
 //! ```
 //!
 //! A repeated call gets the first answer. The same id with different content is refused. An id that was reported as
-//! unknown never starts afterwards, however late its request arrives.
+//! unknown never starts afterwards, however late its request arrives. If an upgrade has changed the version of the digest
+//! since the first attempt, the id alone identifies the call.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -199,7 +200,7 @@ impl<S: CallStore> Journal<S> {
             return Ok(None);
         };
         if let (Some(first), Some(given)) = (&entry.digest, digest)
-            && first != given
+            && first.contradicts(given)
         {
             return Err(JournalError::OtherContent { id: id.clone() });
         }

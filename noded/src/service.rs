@@ -23,6 +23,7 @@ use muster_node::{
     call_status, forward,
 };
 use muster_proto::{
+    convert::repeat_key,
     progress::DATA_BYTES_HEADER,
     transport::Peer,
     v1::{self, execute_event, node_service_server::NodeService, write_image_request::Part},
@@ -195,7 +196,7 @@ impl NodeService for NodeGrpc {
         let context = MasterContext::parse(request.context.take())?;
         let id =
             CallId::parse(&request.call_id).map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let digest = RequestDigest::of(&muster_proto::convert::protocol2::repeat_key(&request));
+        let digest = RequestDigest::versioned(repeat_key::VERSION, &repeat_key::encode(&request));
         let (node_call, bandwidth) = (calls::parse(request.call)?, request.copy_bandwidth);
         let _turn = self.agent.admit_greeted(&peer, context, Access::Write).await?;
         // A call that was begun and not answered before a crash is carried out again: each may come twice.

@@ -220,6 +220,32 @@ fn calls_of_release_8560023_keep_their_state_and_answer() {
     has_the_old_calls(&node);
 }
 
+/// A journal as release 0.4.0 writes it, with an answered call and a lost one. Both have the digest of `x`.
+const JOURNAL_OF_0_4_0: &str = r#"{"version":1}
+ea59b862 record 1/1/1 {"version":1,"at_ms":1,"job":1,"digest":"2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881","output_dir":null,"is_withdrawn":false}
+3fa57208 answer 1/1/1 "first"
+af43da2d record 2/1/1 {"version":1,"at_ms":1,"job":2,"digest":"2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881","output_dir":null,"is_withdrawn":false}
+"#;
+
+#[test]
+fn a_repeat_is_recognised_after_the_digest_has_changed_its_version() {
+    let node = Node::new();
+    std::fs::write(node.dir.path().join("journal"), JOURNAL_OF_0_4_0).unwrap();
+    let repeat = |text, content: &[u8]| Call {
+        digest: RequestDigest::versioned(2, content),
+        on_lost: OnLost::Repeat,
+        ..call(text, "")
+    };
+    let is_refused = |outcome| matches!(outcome, Err(JournalError::OtherContent { .. }));
+    let mut journal = node.open();
+    assert!(is_refused(journal.begin(&call("1/1/1", "y"), 2)), "digests of one version are compared");
+
+    let answered = BeginOutcome::Repeated(CallState::Answered(r#""first""#.to_owned()));
+    assert_eq!(journal.begin(&repeat("1/1/1", b"y"), 2).unwrap(), answered);
+    assert_eq!(journal.begin(&repeat("2/1/1", b"y"), 2).unwrap(), BeginOutcome::New);
+    assert!(is_refused(node.open().begin(&repeat("2/1/1", b"z"), 3)), "the repeat has stored its digest");
+}
+
 #[test]
 fn old_calls_are_forgotten_and_begun_ones_never() {
     let node = Node::new();

@@ -35,6 +35,7 @@ pub mod query;
 mod recovery;
 pub mod rehearsal;
 pub mod releases;
+pub mod repeat_key;
 pub mod standby;
 mod storage;
 

@@ -5,7 +5,6 @@ use muster_core::{
     calls::{CopyEndpoint, Feature, NodeCall},
     model::Export,
 };
-use prost::Message;
 
 use super::guest::protocol2;
 use crate::v1;
@@ -44,38 +43,6 @@ pub fn unsupported_image(image: &CopyEndpoint) -> Option<String> {
         CopyEndpoint::Backup(_) => Some(BACKUPS.to_owned()),
         CopyEndpoint::Disk { disk } => disk.info.is_some().then(|| POOLS.to_owned()),
     }
-}
-
-/// Encodes the part of a request by which a node recognises a repeat. It leaves out a guest's fields of protocol 3, so
-/// that a call still matches after the master or the node was upgraded while it ran.
-pub fn repeat_key(request: &v1::ExecuteRequest) -> Vec<u8> {
-    use v1::node_call::Call;
-    // These may differ after a restart of the master.
-    let mut request =
-        v1::ExecuteRequest { context: None, pools: Vec::new(), copy_bandwidth: 0, ..request.clone() };
-    let mut call = request.call.as_mut().and_then(|call| call.call.as_mut());
-    if let Some(
-        Call::GuestStart(v1::GuestStart { guest, .. })
-        | Call::OsCreate(v1::OsCreate { guest, .. })
-        | Call::OsRename(v1::OsRename { guest, .. }),
-    ) = &mut call
-    {
-        *guest = guest.take().map(protocol2::downgrade);
-    }
-    if let Some(Call::Backup(v1::BackupCall { call: Some(v1::backup_call::Call::Remote(call)) })) = &mut call
-    {
-        call.remote.iter_mut().for_each(|it| it.secrets = None);
-    }
-    // A new master has lost the secret parameters, and the journal must not hold a digest of them.
-    if let Some(
-        Call::OsCreate(v1::OsCreate { context, .. })
-        | Call::OsRename(v1::OsRename { context, .. })
-        | Call::OsVerify(v1::OsVerify { context, .. }),
-    ) = call
-    {
-        *context = None;
-    }
-    request.encode_to_vec()
 }
 
 fn is_set<T: Default + PartialEq>(value: &T) -> bool {

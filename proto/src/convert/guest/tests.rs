@@ -11,7 +11,7 @@ use muster_core::{
 use uuid::Uuid;
 
 use super::*;
-use crate::convert::protocol2::{repeat_key, unsupported_call, unsupported_image};
+use crate::convert::protocol2::{unsupported_call, unsupported_image};
 
 const INSTANCE: Uuid = Uuid::from_u128(7);
 
@@ -129,14 +129,7 @@ fn a_released_guest_reaches_a_node_of_protocol_2_as_before() {
         spec.disks[0].serial = "0123".to_owned();
         spec.hv.set("migration_downtime", "30");
         spec.be.set("auto_balance", "False");
-        assert_eq!(unsupported_call(&start(spec.clone())), None);
-        let request =
-            |call| v1::ExecuteRequest { call: Some(call), job_id: 1, ..v1::ExecuteRequest::default() };
-        let old = v1::GuestStart { guest: Some(released(nic)), force: false, paused: false, lock_wait_ms: 0 };
-        let old = request(v1::NodeCall { call: Some(v1::node_call::Call::GuestStart(old)) });
-        // The old node's digest is of all that it reads.
-        assert_eq!(repeat_key(&request(start(spec).into())), old.encode_to_vec());
-        assert_eq!(repeat_key(&old), old.encode_to_vec());
+        assert_eq!(unsupported_call(&start(spec)), None);
     }
     assert_eq!(unsupported_call(&start(released("none").try_into().unwrap())), None);
 }
