@@ -12,7 +12,6 @@ mod main_pools;
 mod node_mode;
 mod policy;
 mod projects;
-mod releases;
 mod roll;
 mod snapshot;
 mod transition;
@@ -51,7 +50,6 @@ pub use self::{
     instance::{CopyState, Disk, GuardRecord, Instance, InstanceParams, Mirror, Nic},
     instances::Instances,
     node_mode::{NodeMode, OutOfService},
-    releases::ParamRelease,
     roll::{Roll, RollStage},
     snapshot::{Consistency, Snapshot},
     transition::{Custody, Leftover, Origin, Tracked, Transition},

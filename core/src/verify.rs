@@ -50,7 +50,7 @@ codes! {
     BackupNode = "EBACKUPNODE", "Backups on the instance's own node",
         "Move the instance, or add it to a schedule on another node.";
     BackupOwner = "EBACKUPOWNER", "Backups of an unknown owner",
-        "Upgrade their node, or verify them and remove the damaged ones.";
+        "Verify them, and remove the damaged ones.";
     ClientCertificate = "ECLIENTCERT", "Client certificate expiring",
         "Revoke it with gnt-cluster client-cert revoke, and sign a new one if it is still needed.";
     ClusterBackup = "ECLUSTERBACKUP", "Outdated backup schedule",

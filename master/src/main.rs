@@ -53,12 +53,6 @@ struct Arguments {
     /// With --restore: the cluster's keys, as saved by `gnt-cluster export-keys`
     #[arg(long, value_name = "FILE", requires = "restore")]
     keys: Option<PathBuf>,
-    /// No effect: a daemon that is not the master always waits as a standby
-    #[arg(long)]
-    standby: bool,
-    /// No effect: the master candidates elect a master automatically
-    #[arg(long)]
-    resume: bool,
     /// List the points at which MUSTER_FAILPOINT can make the daemon kill itself, and exit
     #[arg(long)]
     failpoints: bool,

@@ -2,8 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use muster_host::VERSION;
-use muster_proto::transport::{Admission, Certificate, IdentityKind, NotAdmitted, Role, incompatible};
+use muster_proto::transport::{Admission, Certificate, IdentityKind, NotAdmitted, Role};
 
 use crate::Agent;
 
@@ -22,11 +21,6 @@ impl Admission for NodeAdmission {
             return Err(format!("cluster: this node belongs to cluster {}", member.cluster).into());
         }
         match certificate.identity.kind {
-            IdentityKind::Master { .. } if certificate.is_before_raft => Err(incompatible(format!(
-                "{} runs Muster {VERSION}, which cannot work with a master of release 5759b74: upgrade the master",
-                member.name
-            ))
-            .into()),
             IdentityKind::Master { .. } if certificate.key == member.master_key => Ok(Role::Master),
             IdentityKind::Master { .. } => Err(NotAdmitted::from(format!(
                 "this node trusts a different master key, {}. If the caller is the legitimate master, run on \

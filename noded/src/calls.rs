@@ -394,13 +394,8 @@ mod tests {
                 guest: Some(v1::Guest {
                     instance_uuid: some.clone(),
                     name: "web1".to_owned(),
-                    vcpus: 1,
-                    mac: "aa:00:00:00:00:01".to_owned(),
                     os: "../none".to_owned(),
                     hypervisor: "fake".to_owned(),
-                    accel: "auto".to_owned(),
-                    nic: "user".to_owned(),
-                    memory_mib: 1,
                     ..v1::Guest::default()
                 }),
                 force: true,

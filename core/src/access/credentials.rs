@@ -111,17 +111,6 @@ pub struct OidcProvider {
     pub require_groups: bool,
 }
 
-impl OidcProvider {
-    /// Whether it has a setting that releases before 0.4.0 would ignore.
-    pub fn is_new_in_0_4_0(&self) -> bool {
-        !self.other_audiences.is_empty()
-            || self.trust_email
-            || self.lowercase_names
-            || self.no_userinfo
-            || self.require_groups
-    }
-}
-
 impl fmt::Debug for OidcProvider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("OidcProvider").field("issuer", &self.issuer).finish_non_exhaustive()

@@ -5,7 +5,7 @@ use std::slice::from_ref;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Description, DiskUpdate, DumpName, Feature, GuestEffect, RemoteTask, StandbyCopy};
+use super::{Description, DiskUpdate, DumpName, GuestEffect, RemoteTask, StandbyCopy};
 use crate::{
     names::GenerationName,
     node_access::FilePath,
@@ -93,7 +93,7 @@ fn numbers(names: &[GenerationName]) -> String {
 }
 
 fn of_standby(text: String, instance: Uuid) -> Description<'static> {
-    Description::new(text).about(instance).needs(5, Feature::STANDBYS)
+    Description::new(text).about(instance)
 }
 
 impl BackupCall {
@@ -120,13 +120,7 @@ impl BackupCall {
             BackupCall::Publish { directory, name, .. } => generations("publish", directory, from_ref(name)),
             BackupCall::Prune { directory, names } => generations("prune", directory, names).destructive(),
             BackupCall::Verify { directory, names } => generations("verify", directory, names).copying(true),
-            BackupCall::Remote { remote, task } => {
-                let described = Description::new(task.text(&remote.name)).copying(true);
-                match task.needs_protocol_5() {
-                    true => described.needs(5, Feature::LINEAGE),
-                    false => described.needs(4, Feature::OFFSITE),
-                }
-            }
+            BackupCall::Remote { remote, task } => Description::new(task.text(&remote.name)).copying(true),
             BackupCall::StageUpdate { copy, remote, .. } => {
                 of_standby(format!("download the changes from remote {}", remote.name), copy.instance)
                     .copying(true)
@@ -137,13 +131,12 @@ impl BackupCall {
             BackupCall::ForgetStandby { instance, .. } => {
                 of_standby(format!("end the updates of {instance}"), *instance)
             }
-            BackupCall::DropLogs { instance } => Description::new(format!("clear the logs of {instance}"))
-                .about(*instance)
-                .needs(4, Feature::OFFSITE),
-            BackupCall::AwaitAgent { instance, .. } => Description::new("reach the guest agent")
-                .about(*instance)
-                .copying(true)
-                .needs(4, Feature::OFFSITE),
+            BackupCall::DropLogs { instance } => {
+                Description::new(format!("clear the logs of {instance}")).about(*instance)
+            }
+            BackupCall::AwaitAgent { instance, .. } => {
+                Description::new("reach the guest agent").about(*instance).copying(true)
+            }
         };
         description.using(self.volumes())
     }
@@ -170,7 +163,6 @@ impl BackupCall {
 /// An image that a backup or a restore transfers. `index` is the position of its disk.
 ///
 /// `parent_mib` is the disk's size in the parent generation if it has grown since, and 0 if it has no predecessor there.
-/// Nodes before protocol 4 would ignore it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind")]
 pub enum BackupImage {
@@ -233,19 +225,6 @@ impl BackupImage {
     /// Returns the volume that it reads.
     pub fn volume(&self) -> Option<&VolumeRef> {
         if let BackupImage::Changes { disk, .. } = self { Some(disk) } else { None }
-    }
-
-    /// Whether it belongs to a disk that has another size than in the parent generation.
-    pub fn is_resized(&self) -> bool {
-        match self {
-            BackupImage::Layer { parent_mib, .. }
-            | BackupImage::Checksums { parent_mib, .. }
-            | BackupImage::Changes { parent_mib, .. } => parent_mib.is_some(),
-            BackupImage::Baseline { .. }
-            | BackupImage::External { .. }
-            | BackupImage::Remote { .. }
-            | BackupImage::Dump { .. } => false,
-        }
     }
 
     /// Describes a copy from this image.

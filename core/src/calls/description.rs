@@ -22,25 +22,6 @@ pub enum GuestEffect {
     Copy,
 }
 
-/// A capability that nodes of an older protocol lack.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Feature {
-    /// The least protocol that has it.
-    pub protocol: u32,
-    /// Its name, to follow `does not support`.
-    pub name: String,
-}
-
-impl Feature {
-    pub const POOLS: &str = "storage pools";
-    pub const BACKUPS: &str = "snapshots, backup generations or imports from a path";
-    pub const GANETI: &str = "imports from Ganeti";
-    pub const IMAGES: &str = "uploaded images";
-    pub const STANDBYS: &str = "standby instances";
-    pub const OFFSITE: &str = "remotes or restore drills";
-    pub const LINEAGE: &str = "the safeguards for checks, pruning and take-overs of remotes";
-}
-
 /// The properties of a node call.
 #[derive(Debug, Clone, Default)]
 pub struct Description<'a> {
@@ -54,9 +35,7 @@ pub struct Description<'a> {
     pub(super) pool: Option<&'a PoolName>,
     /// The instance whose guest it affects, and how.
     pub guest: Option<(Uuid, GuestEffect)>,
-    /// The newest feature that it needs; `None` if every supported protocol has the call.
-    pub feature: Option<Feature>,
-    /// The specification that it carries, which the node's protocol must be able to express.
+    /// The specification that it carries.
     pub spec: Option<&'a GuestSpec>,
     /// Whether, as a cleanup, it deletes or overwrites a volume or a backup.
     pub destroys_data: bool,
@@ -97,14 +76,6 @@ impl<'a> Description<'a> {
     /// Sets the effect on a guest, which becomes the object unless there is one.
     pub(super) fn affects(self, instance: Uuid, effect: GuestEffect) -> Self {
         Description { object: self.object.or(Some(instance)), guest: Some((instance, effect)), ..self }
-    }
-
-    /// Requires a feature, unless the call already needs one of a later protocol.
-    pub(super) fn needs(mut self, protocol: u32, name: impl Into<String>) -> Self {
-        if self.feature.as_ref().is_none_or(|known| known.protocol <= protocol) {
-            self.feature = Some(Feature { protocol, name: name.into() });
-        }
-        self
     }
 
     pub(super) fn copying(self, is_copy: bool) -> Self {

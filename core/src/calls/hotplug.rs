@@ -30,14 +30,6 @@ pub enum HotplugChange {
 }
 
 impl HotplugChange {
-    /// Returns the protocol that it needs, and the name of that feature.
-    pub(super) fn feature(&self) -> (u32, &'static str) {
-        if matches!(self, HotplugChange::Adjust { adjustment: Adjustment::Cdrom(_) }) {
-            return (5, "changing the CD-ROM of a running guest");
-        }
-        (3, "changing the disks or NICs of a running guest")
-    }
-
     pub(super) fn text(&self, name: &InstanceName) -> String {
         match self {
             HotplugChange::PlugDisk { disk } => format!("plug in disk {}", disk.volume.name),

@@ -31,7 +31,7 @@ pub struct Standby {
     pub guard: Option<Guard>,
 }
 
-/// The source's information for the target, beside the guest's specification. Nodes before 0.3.0 have none.
+/// The source's information for the target, beside the guest's specification.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MigrationOffer {
     /// The features of the guest's CPU.
@@ -103,25 +103,19 @@ pub enum MigrationCall {
 
 impl MigrationCall {
     pub(super) fn describe(&self) -> Description<'_> {
-        const FEATURE: &str = "live migration under this master";
         match self {
             MigrationCall::Machine { instance, name, .. } => {
-                Description::new(format!("query the running parameters of {name}"))
-                    .about(*instance)
-                    .needs(3, FEATURE)
+                Description::new(format!("query the running parameters of {name}")).about(*instance)
             }
             MigrationCall::Receive { guest, peer, .. } => {
                 Description::new(format!("prepare to receive {} from {peer}", guest.name))
                     .about_spec(guest)
                     .affects(guest.uuid, GuestEffect::Start)
-                    .needs(3, FEATURE)
             }
             MigrationCall::Send { instance, name, peer, .. } => {
                 Description { pauses: true, ..Description::new(format!("send {name} to {peer}")) }
                     .affects(*instance, GuestEffect::Change)
-                    .needs(3, FEATURE)
             }
-            // These need no feature: a migration that an older master began must be able to end.
             MigrationCall::Finish { instance, name } => {
                 Description::new(format!("finish sending {name}")).affects(*instance, GuestEffect::Stop)
             }

@@ -44,7 +44,7 @@ pub struct MirrorLink {
     pub copy: Uuid,
     /// Where the peer serves it: filled in from the output of [`MirrorCall::Serve`].
     pub port: Option<u16>,
-    /// Filled in from the same output. A node of release 0.1.0 makes no offer.
+    /// Filled in from the same output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offer: Option<ResyncOffer>,
 }
@@ -175,7 +175,6 @@ impl MirrorCall {
             MirrorCall::Revoke { copies, peer } => {
                 Description::new(format!("revoke {peer}'s access to the replicas"))
                     .about(copies.first().map(|(copy, _)| *copy))
-                    .needs(3, "automatic recovery")
             }
             MirrorCall::Stop { instance, .. } => {
                 Description::new("stop mirroring").affects(*instance, GuestEffect::Change)
@@ -185,7 +184,6 @@ impl MirrorCall {
                 Description::new(format!("wait for the resync to {peer}"))
                     .affects(*instance, GuestEffect::Copy)
                     .copying(true)
-                    .needs(5, "jobs that wait for a resync")
             }
             MirrorCall::Served { copies, peer } => {
                 Description::new(format!("check that replicas are still served to {peer}"))

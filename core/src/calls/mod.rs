@@ -47,7 +47,7 @@ mod volume;
 
 pub use adjustment::Adjustment;
 pub use backup::{BackupCall, BackupImage, GenerationRef, VolumeCopy};
-pub use description::{Description, Feature, GuestEffect};
+pub use description::{Description, GuestEffect};
 pub use firewall::FirewallCall;
 pub use ganeti::{GanetiCall, GanetiRecord, GanetiVolume};
 pub use host::HostCall;

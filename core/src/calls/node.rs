@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    Description, Feature, GanetiCall, GuestEffect, HotplugChange, MigrationCall, MirrorCall, OsContext,
-    Output, Sync, VolumeCall,
+    Description, GanetiCall, GuestEffect, HotplugChange, MigrationCall, MirrorCall, OsContext, Output, Sync,
+    VolumeCall,
 };
 use crate::{
     calls::BackupCall,
@@ -48,7 +48,7 @@ pub enum NodeCall {
     DiskPresent {
         #[serde(with = "compact")]
         disk: VolumeRef,
-        /// Also checks its size and its label. Nodes before protocol 4 ignore this.
+        /// Also checks its size and its label.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expected: Option<ExpectedDisk>,
     },
@@ -183,21 +183,11 @@ pub enum NodeCall {
     Ganeti(GanetiCall),
 }
 
-/// Describes a call that runs an OS definition on a guest's disks.
-fn describe_os<'a>(text: String, guest: &'a GuestSpec, context: &OsContext) -> Description<'a> {
-    let description = Description::new(text).about_spec(guest);
-    if guest.os_params.is_empty() && context.private.is_empty() && context.secret.is_empty() {
-        return description;
-    }
-    description.needs(3, format!("the OS parameters of {}", guest.name))
-}
-
 impl NodeCall {
     /// Returns the call's properties.
     #[expect(clippy::too_many_lines, reason = "an arm for each call")]
     pub fn describe(&self) -> Description<'_> {
-        const LIVE_DISKS: &str = "adding or removing a disk of a running instance";
-        let description = match self {
+        match self {
             NodeCall::DiskCreate { disk, size_mib, pool, info } => {
                 let volume = VolumeRef { pool: pool.clone(), name: *disk, info: info.clone() };
                 // A thick volume is zeroed.
@@ -222,17 +212,12 @@ impl NodeCall {
                 Description::new(format!("open disk {}", disk.volume.name))
                     .about_volumes([&disk.volume])
                     .affects(*instance, GuestEffect::Change)
-                    .needs(3, LIVE_DISKS)
             }
             NodeCall::DiskClose { instance, disk, .. } => Description::new(format!("close disk {disk}"))
                 .about(*disk)
-                .affects(*instance, GuestEffect::Change)
-                .needs(3, LIVE_DISKS),
+                .affects(*instance, GuestEffect::Change),
             NodeCall::Hotplug { instance, name, change } => {
-                let (protocol, feature) = change.feature();
-                Description::new(change.text(name))
-                    .affects(*instance, GuestEffect::Change)
-                    .needs(protocol, feature)
+                Description::new(change.text(name)).affects(*instance, GuestEffect::Change)
             }
             NodeCall::GuestStart { guest, .. } => {
                 let start = Description::new(format!("start {}", guest.name)).about_spec(guest);
@@ -250,31 +235,30 @@ impl NodeCall {
             }
             NodeCall::OsCreate { guest, context, .. } if context.dumps.is_some() => {
                 let text = format!("import the disks of {} with {}", guest.name, guest.os);
-                describe_os(text, guest, context).needs(3, Feature::BACKUPS)
+                Description::new(text).about_spec(guest)
             }
             NodeCall::OsCreate { guest, reinstall, context } => {
                 let verb = if *reinstall { "reinstall" } else { "install" };
-                describe_os(format!("{verb} {} on {}", guest.os, guest.name), guest, context)
+                Description::new(format!("{verb} {} on {}", guest.os, guest.name))
+                    .about_spec(guest)
                     .copying(context.image.is_some() && !reinstall)
             }
-            NodeCall::OsRename { guest, old_name, context } => {
-                describe_os(format!("rename {old_name} to {} on its disks", guest.name), guest, context)
+            NodeCall::OsRename { guest, old_name, .. } => {
+                Description::new(format!("rename {old_name} to {} on its disks", guest.name))
+                    .about_spec(guest)
             }
-            NodeCall::OsVerify { os, .. } => {
-                Description::new(format!("verify the parameters of OS {os}")).needs(3, "OS parameters")
+            NodeCall::OsVerify { os, .. } => Description::new(format!("verify the parameters of OS {os}")),
+            NodeCall::ImagePublish { image, .. } => {
+                Description::new(format!("store image {}", image.name)).about(image.uuid)
             }
-            NodeCall::ImagePublish { image, .. } => Description::new(format!("store image {}", image.name))
-                .about(image.uuid)
-                .needs(3, Feature::IMAGES),
             NodeCall::ImageCapture { disk, image, .. } => {
                 Description::new(format!("make image {}", image.name))
                     .about(image.uuid)
                     .using([disk])
                     .copying(true)
-                    .needs(5, "images of instances")
             }
             NodeCall::ImageRemove { image } => {
-                Description::new(format!("remove image {image}")).about(*image).needs(3, Feature::IMAGES)
+                Description::new(format!("remove image {image}")).about(*image)
             }
             NodeCall::ExportStage { export } => {
                 Description::new(format!("prepare export {export}")).about(*export)
@@ -294,12 +278,10 @@ impl NodeCall {
             }
             NodeCall::Mirror(call) => call.describe(),
             NodeCall::Migration(call) => call.describe(),
-            NodeCall::Volume(call) => call.describe().needs(3, Feature::POOLS),
-            NodeCall::Backup(call) => call.describe().needs(3, Feature::BACKUPS),
-            NodeCall::Ganeti(call) => call.describe().needs(3, Feature::GANETI),
-        };
-        let uses_added_pool = description.volumes.iter().any(|volume| volume.info.is_some());
-        if uses_added_pool { description.needs(3, Feature::POOLS) } else { description }
+            NodeCall::Volume(call) => call.describe(),
+            NodeCall::Backup(call) => call.describe(),
+            NodeCall::Ganeti(call) => call.describe(),
+        }
     }
 
     /// Returns [`Description::object`].

@@ -5,7 +5,6 @@ use uuid::Uuid;
 
 use super::{BackupCall, BackupImage, Call, CopyEndpoint, MasterCall, NodeCall};
 use crate::{
-    backup_state::State,
     hooks::{DRILL_DIRECTORY, Env},
     names::{GenerationName, NodeName, RemoteName},
     offsite::{Batch, Label, RemoteAccess, TakeOver, Upload},
@@ -69,18 +68,6 @@ impl RemoteTask {
             RemoteTask::Upload { label, .. } | RemoteTask::SaveConfiguration { label } => label.claim,
             RemoteTask::Prune { claim, .. } => *claim,
             RemoteTask::Open { .. } | RemoteTask::TakeOver { .. } | RemoteTask::Check { .. } => None,
-        }
-    }
-
-    /// Whether a node of release 0.3.0 would skip a part of it on which the safety of backups depends.
-    pub(super) fn needs_protocol_5(&self) -> bool {
-        match self {
-            RemoteTask::Open { uploads, .. } => !uploads.is_empty(),
-            RemoteTask::Upload { label, verifies, batch, .. } => {
-                *verifies || batch.is_some() || label.claim.is_some() || label.state != State::Sound
-            }
-            RemoteTask::SaveConfiguration { label } => label.claim.is_some(),
-            RemoteTask::TakeOver { .. } | RemoteTask::Check { .. } | RemoteTask::Prune { .. } => true,
         }
     }
 

@@ -107,25 +107,19 @@ impl VolumeCall {
                 it.describe(format!("resume {} with its new volumes", it.instance), GuestEffect::Change)
             }
             VolumeCall::Trim { instance, name, check_only: true } => {
-                Description::new(format!("check the guest agent of {name}"))
-                    .about(*instance)
-                    .needs(5, "trims")
+                Description::new(format!("check the guest agent of {name}")).about(*instance)
             }
             VolumeCall::Trim { instance, name, check_only: false } => {
                 Description::new(format!("trim the file systems of {name}"))
                     .affects(*instance, GuestEffect::Copy)
                     .copying(true)
-                    .needs(5, "trims")
             }
             VolumeCall::VerifyPattern { volume, .. } => {
-                on(std::slice::from_ref(volume), "verify the disk's contents")
-                    .copying(true)
-                    .needs(5, "burn-ins")
+                on(std::slice::from_ref(volume), "verify the disk's contents").copying(true)
             }
-            VolumeCall::WritePattern { instance, .. } => Description::new("write a test pattern")
-                .affects(*instance, GuestEffect::Copy)
-                .copying(true)
-                .needs(5, "burn-ins"),
+            VolumeCall::WritePattern { instance, .. } => {
+                Description::new("write a test pattern").affects(*instance, GuestEffect::Copy).copying(true)
+            }
             VolumeCall::MoveAbort(it) => {
                 it.describe(format!("cancel the disk move of {}", it.instance), GuestEffect::Change)
             }

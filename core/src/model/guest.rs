@@ -126,7 +126,7 @@ impl GuestSpec {
             machine: None,
             layout: None,
         };
-        // They do not concern the guest, and nodes of earlier releases would refuse them.
+        // They do not concern the guest.
         (spec.be.protected, spec.be.tag_scope) = (false, TagScope::Cluster);
         let iso = |name| cluster.images.get(name).filter(|image| image.is_iso()).map(|image| image.uuid);
         spec.cdrom_images = spec.hv.uploaded_cdroms().map(|name| name.and_then(iso));

@@ -136,17 +136,6 @@ impl Location {
         backend(&self.0).expect("it has been parsed")
     }
 
-    /// Whether releases before 0.4.0 would refuse it.
-    pub fn is_new_in_0_4_0(&self) -> bool {
-        let signs = self.0.matches([' ', '~', '+', '=', '@']).count();
-        match self.backend() {
-            Backend::Directory => false,
-            Backend::Rest => true,
-            Backend::S3 => signs > 0,
-            Backend::Sftp { .. } => signs > 1,
-        }
-    }
-
     /// Warns of an SFTP path that was probably meant to start with a port.
     pub fn warning(&self) -> Option<String> {
         let (login, path) =
@@ -179,26 +168,23 @@ mod tests {
     #[test]
     fn restics_usual_locations_are_read() {
         let sftp = |user, host, port| Backend::Sftp { user, host, port };
-        for (text, backend, is_new) in [
-            ("/mnt/usb disk", Backend::Directory, false),
-            ("local:/mnt/a:b", Backend::Directory, false),
-            ("s3:https://[2001:db8::1]:9000/bucket/a", Backend::S3, false),
-            ("s3:s3.example.org/bucket", Backend::S3, false),
-            ("s3://s3.example.org/bucket", Backend::S3, false),
-            ("rest:https://example.org:8000/", Backend::Rest, true),
-            ("rest:http://[::1]/prod/vault/", Backend::Rest, true),
-            ("sftp:u@example.org:/srv/a", sftp("u", "example.org", None), false),
-            ("sftp:u@corp@example.org:/srv/a", sftp("u@corp", "example.org", None), true),
-            ("sftp:u@example.org:/srv/a b", sftp("u", "example.org", None), true),
-            ("sftp://u@example.org:23//srv/a", sftp("u", "example.org", Some("23")), false),
-            ("sftp://u@[::1]:2222//a", sftp("u", "::1", Some("2222")), false),
-            ("sftp://u@[::1]/a", sftp("u", "::1", None), false),
+        for (text, backend) in [
+            ("/mnt/usb disk", Backend::Directory),
+            ("local:/mnt/a:b", Backend::Directory),
+            ("s3:https://[2001:db8::1]:9000/bucket/a", Backend::S3),
+            ("s3:s3.example.org/bucket", Backend::S3),
+            ("s3://s3.example.org/bucket", Backend::S3),
+            ("rest:https://example.org:8000/", Backend::Rest),
+            ("rest:http://[::1]/prod/vault/", Backend::Rest),
+            ("sftp:u@example.org:/srv/a", sftp("u", "example.org", None)),
+            ("sftp:u@corp@example.org:/srv/a", sftp("u@corp", "example.org", None)),
+            ("sftp:u@example.org:/srv/a b", sftp("u", "example.org", None)),
+            ("sftp://u@example.org:23//srv/a", sftp("u", "example.org", Some("23"))),
+            ("sftp://u@[::1]:2222//a", sftp("u", "::1", Some("2222"))),
+            ("sftp://u@[::1]/a", sftp("u", "::1", None)),
         ] {
             let location = Location::parse(text).unwrap();
-            assert_eq!(
-                (location.backend(), location.is_new_in_0_4_0(), location.warning()),
-                (backend, is_new, None)
-            );
+            assert_eq!((location.backend(), location.warning()), (backend, None));
         }
         assert_eq!(Location::parse("s3://s3.example.org/b").unwrap().as_str(), "s3:s3.example.org/b");
         let warning = Location::parse("sftp:u@h:2222/srv/r").unwrap().warning().unwrap();

@@ -94,7 +94,7 @@ pub use common::hooks::{HookObject, HookRow, Hooks};
 pub use common::placing::{OpenRoles, PlacementOptions, Survey, resolved};
 pub use common::plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
 pub use common::precondition::Precondition;
-pub use common::properties::{GlobalGuard, NeededRelease, Properties, Rescue};
+pub use common::properties::{GlobalGuard, Properties, Rescue};
 pub use common::replica_check::{ReplicaCheck, ReplicaSource};
 pub use full_names::KnownName;
 pub use needs::{AdmissionFacts, HostNeed, Inquiry, OsNodes, OsUse, Preview};

@@ -133,7 +133,14 @@ pub(crate) fn context(epoch: u64, serial: u64) -> Option<v1::CallContext> {
 
 pub(crate) fn hello(epoch: u64, serial: u64, alive_jobs: &[u64]) -> v1::HelloRequest {
     let (context, alive_jobs) = (context(epoch, serial), alive_jobs.to_vec());
-    v1::HelloRequest { context, alive_jobs, node_name: "node1".to_owned(), ..v1::HelloRequest::default() }
+    let protocols = Some(muster_proto::transport::PROTOCOLS);
+    v1::HelloRequest {
+        context,
+        alive_jobs,
+        protocols,
+        node_name: "node1".to_owned(),
+        ..v1::HelloRequest::default()
+    }
 }
 
 /// Asks again until there is an answer.

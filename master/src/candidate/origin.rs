@@ -9,7 +9,7 @@ use muster_core::{
     names::NodeName,
 };
 use muster_host::web::secret_hash;
-use muster_proto::transport::{CLIENT_ADDRESS, FORWARDED, Forwarded, IdentityKind, Peer, WITH_TOKEN};
+use muster_proto::transport::{CLIENT_ADDRESS, FORWARDED, Forwarded, IdentityKind, Peer};
 use serde::{Deserialize, Serialize};
 use tonic::Status;
 use uuid::Uuid;
@@ -116,42 +116,19 @@ impl Origin {
 
     /// Writes the headers with which a standby passes the request on.
     ///
-    /// The first value is for a master before 0.3.0. The origin is a second value of the same header, because a standby
-    /// of such a release replaces all values of that one, but would pass on any other header that its user has made up.
+    /// The origin is the second value of the header, where a master of 0.4.0 reads it. The first is ignored.
     pub(super) fn forward(&self, headers: &mut HeaderMap) {
-        let value = |text: Option<String>| {
-            text.and_then(|it| it.try_into().ok()).unwrap_or(HeaderValue::from_static(WITH_TOKEN))
-        };
-        headers.insert(FORWARDED, value(self.for_old_master()));
-        headers.append(FORWARDED, value(serde_json::to_string(self).ok()));
-    }
-
-    fn for_old_master(&self) -> Option<String> {
-        let Sender::Local { caller, is_gateway } = &self.sender else { return None };
-        let (role, user) = match &self.claim {
-            Claim::Itself => (caller.role?, caller.name.clone()),
-            Claim::User { name, role } if *is_gateway => {
-                (caller.role?.min(*role), format!("{name} via {}", caller.name))
-            }
-            Claim::User { .. } | Claim::Bearer(_) => return None,
-        };
-        Some(format!("{} {} {user}", role.as_str(), caller.address))
+        headers.insert(FORWARDED, HeaderValue::from_static("origin"));
+        // Without the second value, the master refuses the request.
+        if let Ok(json) = serde_json::to_string(self)
+            && let Ok(origin) = HeaderValue::try_from(json)
+        {
+            headers.append(FORWARDED, origin);
+        }
     }
 
     fn forwarded(headers: &HeaderMap) -> Result<Self, Status> {
-        if let Some(whole) = headers.get_all(FORWARDED).iter().nth(1) {
-            return serde_json::from_slice(whole.as_bytes()).map_err(|_| unreadable());
-        }
-        let Forwarded { role, user, node } =
-            headers.get(FORWARDED).and_then(Forwarded::read).ok_or_else(unreadable)?;
-        let role = role.of_client().ok_or_else(unreadable)?;
-        let (claim, sender) = match user.rsplit_once(" via ") {
-            _ if headers.contains_key(AUTHORIZATION) => (Claim::of(headers)?, user.as_str()),
-            Some((name, gateway)) => (Claim::User { name: name.to_owned(), role }, gateway),
-            None => (Claim::Itself, user.as_str()),
-        };
-        let caller = Caller { role: Some(role), address: node, ..Caller::new(CallerKind::Local, sender) };
-        let is_gateway = matches!(claim, Claim::User { .. });
-        Ok(Origin { sender: Sender::Local { caller, is_gateway }, claim, client_address: None })
+        let origin = headers.get_all(FORWARDED).iter().nth(1).ok_or_else(unreadable)?;
+        serde_json::from_slice(origin.as_bytes()).map_err(|_| unreadable())
     }
 }

@@ -32,43 +32,27 @@ fn signed_at(now_ms: u64) -> v1::CertificateDates {
     v1::CertificateDates { not_before_ms, not_after_ms: leaf_expiry_ms(now_ms) }
 }
 
-/// Returns the dates of the node's own certificate, if it has one. A release before 0.4.0 reports only the days left.
-pub(crate) fn node_dates(state: &v1::NodeState) -> Option<v1::CertificateDates> {
-    if state.certificate.is_some() || state.certificate_fingerprint.is_empty() {
-        return state.certificate;
-    }
-    // The days are rounded down, so this is the last possible end.
-    let left_ms = state.certificate_days.saturating_add(1).saturating_mul(DAY_MS.cast_signed()) - 1;
-    let not_after_ms = state.now_ms.saturating_add_signed(left_ms);
-    let signed_ms = not_after_ms.saturating_sub(leaf_expiry_ms(0) + DAY_MS);
-    Some(v1::CertificateDates { not_after_ms, ..signed_at(signed_ms) })
-}
-
-/// Whether the node runs guests and has no data certificate. Releases before 0.4.0 do not tell.
+/// Whether the node runs guests and has no data certificate.
 pub(crate) fn lacks_data_certificate(state: &v1::NodeState) -> bool {
     state.certificate.is_some() && !state.hooks_only && state.data_certificate.is_none()
 }
 
 /// Whether the node's data certificate is invalid by both clocks, so that no mirror can connect until it is renewed.
 pub(crate) fn has_lapsed(state: &v1::NodeState, now_ms: u64) -> bool {
-    // Both certificates are renewed together, so that of an older node stands for its data certificate.
-    let dates = state.data_certificate.or_else(|| node_dates(state));
+    // Both certificates are renewed together, so the node's own stands for a missing data certificate.
+    let dates = state.data_certificate.or(state.certificate);
     dates.is_some_and(|dates| lapse(dates, now_ms).is_some() && lapse(dates, state.now_ms).is_some())
 }
 
 /// Whether a node should get new certificates now. A node that has none at all is not renewed, but added.
 pub(crate) fn is_renewal_due(state: &v1::NodeState, gets_data_certificate: bool, now_ms: u64) -> bool {
-    let Some(own) = node_dates(state) else { return false };
+    let Some(own) = state.certificate else { return false };
     let is_due = |dates: v1::CertificateDates| {
         let validity =
             Validity { not_before: moment(dates.not_before_ms), not_after: moment(dates.not_after_ms) };
         validity.renewal_due(moment(now_ms))
     };
-    let is_data_due = match state.certificate {
-        Some(_) => lacks_data_certificate(state) || state.data_certificate.is_some_and(is_due),
-        // An older node judges by its own clock. If that is wrong, no renewal would satisfy it.
-        None => state.data_certificate_due && state.now_ms.abs_diff(now_ms) < DAY_MS,
-    };
+    let is_data_due = lacks_data_certificate(state) || state.data_certificate.is_some_and(is_due);
     if !(is_due(own) || (is_data_due && gets_data_certificate)) {
         return false;
     }
@@ -88,11 +72,8 @@ mod tests {
     fn state(node_day: i64) -> v1::NodeState {
         v1::NodeState {
             now_ms: day(node_day),
-            certificate_fingerprint: "ab".to_owned(),
-            certificate_days: 365 - node_day,
             certificate: Some(signed_at(day(0))),
             data_certificate: Some(signed_at(day(0))),
-            data_certificate_due: !(-1..243).contains(&node_day),
             ..v1::NodeState::default()
         }
     }
@@ -114,13 +95,9 @@ mod tests {
             // The clocks differ, but the present certificates work by neither.
             (410, 400, true, true),
         ] {
-            let current = state(node_day);
-            let older = v1::NodeState { certificate: None, data_certificate: None, ..current.clone() };
-            for state in [current, older] {
-                let found =
-                    (is_renewal_due(&state, true, day(master_day)), has_lapsed(&state, day(master_day)));
-                assert_eq!(found, (is_due, is_lapsed), "master on day {master_day}, {state:?}");
-            }
+            let state = state(node_day);
+            let found = (is_renewal_due(&state, true, day(master_day)), has_lapsed(&state, day(master_day)));
+            assert_eq!(found, (is_due, is_lapsed), "master on day {master_day}, {state:?}");
         }
     }
 

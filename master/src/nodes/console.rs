@@ -12,7 +12,7 @@ use super::{
     client::{Attempts, NodeClient},
     error::CallError,
     limits::words,
-    link::{Link, NodeInfo},
+    link::Link,
 };
 
 /// Longest wait for the agents of a node, including the wait for earlier requests. The node gives up on an agent sooner.
@@ -54,7 +54,6 @@ impl NodeClient {
         sent: impl Stream<Item = Vec<u8>> + Send + 'static,
     ) -> Result<Streaming<v1::ConsoleOutput>, CallError> {
         let link = self.ready(&mut Attempts::new(false)).await?;
-        self.require_protocol_3(&link.info, "screens")?;
         let inputs = console_inputs(self.inner.shared.context(), instance, sent);
         self.opened(&link, link.node().screen(inputs)).await
     }
@@ -64,7 +63,6 @@ impl NodeClient {
     /// # Errors
     /// When the node is not reached or refuses.
     pub async fn read_guest_log(&self, instance: Uuid) -> Result<v1::GuestLog, CallError> {
-        self.require_protocol_3(&self.hello(false).await?, "reading console logs")?;
         let answer = self.unary(|link, context| async move {
             let request =
                 v1::ReadGuestLogRequest { context: Some(context), instance_uuid: instance.to_string() };
@@ -80,7 +78,7 @@ impl NodeClient {
     pub async fn ask_agents(&self, instances: &[Uuid]) -> Result<v1::AskAgentsResponse, CallError> {
         let asked = async {
             let _turn = self.inner.agents_gate.acquire().await;
-            self.require_protocol_3(&self.hello(true).await?, "guest agents")?;
+            self.hello(true).await?;
             let answer = self.unary(|link, context| async move {
                 let instance_uuids = instances.iter().map(Uuid::to_string).collect();
                 link.node().ask_agents(v1::AskAgentsRequest { context: Some(context), instance_uuids }).await
@@ -89,13 +87,6 @@ impl NodeClient {
         };
         let silent = |_| CallError::NotReached(format!("no answer within {}", words(AGENTS_TIMEOUT)));
         timeout(AGENTS_TIMEOUT, asked).await.map_err(silent)?
-    }
-
-    fn require_protocol_3(&self, info: &NodeInfo, feature: &str) -> Result<(), CallError> {
-        match info.is_protocol_2() {
-            true => Err(CallError::Incompatible(info.needs_upgrade(self.name(), feature))),
-            false => Ok(()),
-        }
     }
 
     /// What a node answers to a stream of inputs, once it has begun to.

@@ -7,7 +7,7 @@ use std::{
 
 use muster_core::calls::{CallAnswer, NodeCall};
 use muster_proto::{
-    convert::{WireError, protocol2},
+    convert::WireError,
     v1::{self, execute_event::Event},
 };
 use tonic::Code;
@@ -68,21 +68,17 @@ impl NodeClient {
             call: Some(call.clone().into()),
             copy_bandwidth: self.inner.shared.settings.view.copy_bandwidth(job),
         };
-        self.execute_tries(call, request, on_progress).await.unwrap_or_else(CallError::into_answer)
+        self.execute_tries(request, on_progress).await.unwrap_or_else(CallError::into_answer)
     }
 
     async fn execute_tries(
         &self,
-        call: &NodeCall,
         request: v1::ExecuteRequest,
         on_progress: Option<&OnProgress>,
     ) -> Result<CallAnswer, CallError> {
         let mut tries = Attempts::new(false);
         loop {
             let link = self.ready(&mut tries).await?;
-            if let Some(what) = protocol2::unsupported_in(link.info.protocol, call) {
-                return Err(CallError::Incompatible(link.info.needs_upgrade(self.name(), &what)));
-            }
             match link
                 .watched(&self.inner.shared, self.execute_once(&link, request.clone(), on_progress))
                 .await

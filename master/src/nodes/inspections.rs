@@ -8,25 +8,24 @@ use muster_proto::v1;
 use super::{CallError, NodeClient, link::Link};
 
 const LIMIT: Duration = Duration::from_secs(25);
-const FEATURE: &str = "checks of guests";
 
 impl NodeClient {
     /// Returns what would keep a running guest from starting again with this specification.
     ///
     /// # Errors
-    /// When the node is not reached, or is older than 0.4.0.
+    /// When the node is not reached or refuses.
     pub async fn check_restart(&self, guest: &GuestSpec, force: bool) -> Result<Option<String>, CallError> {
         let guest = Some(guest.clone().into());
         let check = |link: Arc<Link>, context| async move {
             link.node().check_restart(v1::CheckRestartRequest { context, guest, force }).await
         };
-        Ok(self.ask_within(LIMIT, FEATURE, check).await?.obstacle)
+        Ok(self.ask_within(LIMIT, check).await?.obstacle)
     }
 
     /// Returns a report for each variable store.
     ///
     /// # Errors
-    /// When the node is not reached, or is older than 0.4.0.
+    /// When the node is not reached or refuses.
     pub async fn inspect_firmware(
         &self,
         stores: Vec<VolumeRef>,
@@ -37,6 +36,6 @@ impl NodeClient {
         let inspect = |link: Arc<Link>, context| async move {
             link.node().inspect_firmware(v1::InspectFirmwareRequest { context, stores, pools }).await
         };
-        Ok(self.ask_within(LIMIT, FEATURE, inspect).await?.reports)
+        Ok(self.ask_within(LIMIT, inspect).await?.reports)
     }
 }

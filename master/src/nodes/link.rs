@@ -16,8 +16,8 @@ use muster_host::{Pace, VERSION, lock};
 use muster_proto::{
     convert::firewall::MESSAGE_BYTES_MAX,
     transport::{
-        CONNECT_LIMIT, ClientTls, DialCause, ExpectedPeer, FirstByte, Keepalive, PROTOCOLS, PingError, Pins,
-        TlsState, check_protocols, common_protocol, connect_tls_once, connect_unix_once, describe, ping,
+        CONNECT_LIMIT, ClientTls, ExpectedPeer, FirstByte, Keepalive, PROTOCOLS, PingError, Pins, TlsState,
+        check_protocols, connect_tls_once, connect_unix_once, describe, ping,
     },
     v1::{
         self, agent_service_client::AgentServiceClient, hook_service_client::HookServiceClient,
@@ -44,8 +44,6 @@ const STATE_BYTES_MAX: usize = 4 * 1024 * 1024;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeInfo {
     pub version: String,
-    /// The newest protocol that both sides speak.
-    pub protocol: u32,
     /// How far its clock is ahead of this host's, in milliseconds.
     pub skew_ms: i64,
     /// This master's serial at that time.
@@ -65,16 +63,6 @@ pub struct NodeInfo {
 }
 
 impl NodeInfo {
-    /// Whether it skips the fields that describe devices and parameters: see [`muster_proto::convert::protocol2`].
-    pub fn is_protocol_2(&self) -> bool {
-        self.protocol == 2
-    }
-
-    /// Explains that the node is too old for something.
-    pub fn needs_upgrade(&self, node: &NodeName, what: &str) -> String {
-        format!("{node} runs Muster {:.32}, which does not support {what}: upgrade {node}", self.version)
-    }
-
     /// The serial that it has seen, if it is of a commit that this master did not have.
     pub fn newer_serial(&self) -> Option<u64> {
         // Facts are the last thing that a node hears of a commit which ran no script on it.
@@ -237,25 +225,21 @@ async fn greeted(
     let has_slow_keepalive = keepalive != shared.settings.limits.keepalive;
     let channel = if limit < CONNECT_LIMIT {
         let silent = |_| CallError::NotReached(format!("no answer within {}", words(limit)));
-        timeout(limit, connect(keepalive, name, target, own, heard)).await.map_err(silent)??
+        timeout(limit, connect(keepalive, target, own, heard)).await.map_err(silent)??
     } else {
         // The transport's own limit also tells what was being waited for.
-        connect(keepalive, name, target, own, heard).await?
+        connect(keepalive, target, own, heard).await?
     };
     let since = Instant::now();
     let channel =
         PacedChannel { channel, bytes_per_s: shared.limits().answer_bytes_per_s, node: pace.clone() };
     let info = greet(shared, name, &channel).await?;
-    if info.version == "0.1.0" && matches!(target, Target::Unix(_)) {
-        check_not_before_raft(shared, name, &channel).await?;
-    }
     let answered = Mutex::new(Instant::now());
     Ok(Link { channel, info, since, answered, newest_state: AtomicU64::new(0), has_slow_keepalive })
 }
 
 async fn connect(
     keepalive: Keepalive,
-    name: &NodeName,
     target: &Target,
     own: Option<&TlsState>,
     heard: &FirstByte,
@@ -270,34 +254,7 @@ async fn connect(
             connect_tls_once(*address, &tls, keepalive, heard).await
         }
     };
-    dialled.map_err(|error| {
-        // Later releases look at a master's certificate only after the handshake.
-        let is_before_raft = matches!(error.cause, DialCause::Tls { is_client_refused: true, .. });
-        if is_before_raft { before_raft(name) } else { CallError::NotReached(error.to_string()) }.into()
-    })
-}
-
-fn before_raft(name: &NodeName) -> CallError {
-    CallError::Incompatible(format!(
-        "{name} runs release 5759b74 of Muster, which cannot work with a master of {VERSION}: upgrade {name}"
-    ))
-}
-
-/// Tells the two releases apart that both call themselves 0.1.0, where no TLS handshake has: only 8560023 knows this method. It
-/// refuses the empty request, so nothing changes.
-async fn check_not_before_raft(
-    shared: &Shared,
-    name: &NodeName,
-    channel: &PacedChannel,
-) -> Result<(), CallError> {
-    let mut client = AgentServiceClient::new(channel.clone());
-    let limit = shared.limits().hello;
-    let answer = timeout(limit, client.hold_address(v1::HoldAddressRequest::default())).await;
-    match answer.map_err(|_| CallError::NotReached(format!("no answer within {}", words(limit))))? {
-        Err(status) if status.code() == Code::Unimplemented => Err(before_raft(name)),
-        Err(status) if status.code() != Code::InvalidArgument => Err(shared.error(&status)),
-        Ok(_) | Err(_) => Ok(()),
-    }
+    dialled.map_err(|error| CallError::NotReached(error.to_string()).into())
 }
 
 /// The first call on a connection, before anybody else has it, and never again: the node ends what is not among the jobs
@@ -340,7 +297,6 @@ async fn greet(shared: &Shared, name: &NodeName, channel: &PacedChannel) -> Resu
     let middle_ms = sent_ms + u64::try_from(sent.elapsed().as_millis() / 2).unwrap_or(0);
     Ok(NodeInfo {
         version: answer.version,
-        protocol: common_protocol(answer.protocols),
         skew_ms: difference(answer.now_ms, middle_ms),
         serial: shared.office.load().serial,
         serial_seen: answer.serial_seen,

@@ -3,7 +3,7 @@
 use std::{future::Future, sync::Arc, time::Duration};
 
 use muster_core::{calls::CopyEndpoint, storage::PoolName};
-use muster_proto::{convert::protocol2, v1};
+use muster_proto::v1;
 use tokio::time::timeout;
 use tonic::{Response, Status};
 
@@ -11,7 +11,6 @@ use super::{CallError, NodeClient, link::Link};
 
 /// A node answers within 20 s, even about a pool that hangs.
 const QUERY_LIMIT: Duration = Duration::from_secs(25);
-const LIST_BACKUPS_PROTOCOL: u32 = 4;
 
 impl NodeClient {
     /// Returns the definitions of the added pools among these. A pool cannot be removed while a call needs it.
@@ -36,21 +35,18 @@ impl NodeClient {
         let query = |link: Arc<Link>, context| async move {
             link.node().query_pool(v1::QueryPoolRequest { context, ..request }).await
         };
-        self.ask_within(QUERY_LIMIT, protocol2::POOLS, query).await
+        self.ask_within(QUERY_LIMIT, query).await
     }
 
-    /// Lists the node's volume labels. A node before protocol 4 has none.
+    /// Lists the node's volume labels.
     ///
     /// # Errors
     /// When the node is not reached or refuses.
     pub async fn list_labels(&self) -> Result<v1::ListLabelsResponse, CallError> {
-        if self.link().await?.info.protocol < 4 {
-            return Ok(v1::ListLabelsResponse::default());
-        }
         let list = |link: Arc<Link>, context| async move {
             link.node().list_labels(v1::ListLabelsRequest { context }).await
         };
-        self.ask_within(QUERY_LIMIT, protocol2::POOLS, list).await
+        self.ask_within(QUERY_LIMIT, list).await
     }
 
     /// Reads the manifest of an export in a directory.
@@ -64,30 +60,27 @@ impl NodeClient {
         let read = |link: Arc<Link>, context| async move {
             link.node().read_manifest(v1::ReadManifestRequest { context, ..request }).await
         };
-        self.ask_within(QUERY_LIMIT, protocol2::BACKUPS, read).await
+        self.ask_within(QUERY_LIMIT, read).await
     }
 
-    /// Lists a page of the export directory. Returns `None` if the node's protocol lacks the call.
+    /// Lists a page of the export directory.
     ///
     /// # Errors
     /// When the node is not reached or refuses.
     pub async fn list_backups(
         &self,
         request: v1::ListBackupsRequest,
-    ) -> Result<Option<v1::ListBackupsResponse>, CallError> {
-        if self.link().await?.info.protocol < LIST_BACKUPS_PROTOCOL {
-            return Ok(None);
-        }
+    ) -> Result<v1::ListBackupsResponse, CallError> {
         let list = |link: Arc<Link>, context| async move {
             link.node().list_backups(v1::ListBackupsRequest { context, ..request }).await
         };
-        self.ask_within(QUERY_LIMIT, protocol2::BACKUPS, list).await.map(Some)
+        self.ask_within(QUERY_LIMIT, list).await
     }
 
     /// Reads a part of Ganeti's files, as JSON.
     ///
     /// # Errors
-    /// If the node is unreachable or outdated, or cannot read them.
+    /// If the node is unreachable, or cannot read them.
     pub async fn read_ganeti(
         &self,
         part: Option<v1::read_ganeti_request::Part>,
@@ -95,20 +88,16 @@ impl NodeClient {
         let read = |link: Arc<Link>, context| async move {
             link.node().read_ganeti(v1::ReadGanetiRequest { context, part }).await
         };
-        Ok(self.ask_within(QUERY_LIMIT, protocol2::GANETI, read).await?.json)
+        Ok(self.ask_within(QUERY_LIMIT, read).await?.json)
     }
 
     pub(super) async fn ask_within<T, F: Future<Output = Result<Response<T>, Status>>>(
         &self,
         limit: Duration,
-        feature: &str,
         call: impl FnOnce(Arc<Link>, Option<v1::CallContext>) -> F,
     ) -> Result<T, CallError> {
         let ask = async {
             let (link, shared) = (self.link().await?, &self.inner.shared);
-            if link.info.is_protocol_2() {
-                return Err(CallError::Incompatible(link.info.needs_upgrade(self.name(), feature)));
-            }
             let answer = async {
                 call(Arc::clone(&link), Some(shared.context())).await.map_err(|status| shared.error(&status))
             };

@@ -1,6 +1,6 @@
 //! Copies an image from one node to another through this master, in chunks with a bounded buffer.
 //!
-//! It serves nodes of earlier releases, and those that cannot reach each other. It restarts from the beginning after an outage.
+//! It serves nodes that cannot reach each other. It restarts from the beginning after an outage.
 
 use muster_core::calls::{CallAnswer, CopyEndpoint, Output};
 use muster_host::Throttle;
@@ -92,18 +92,6 @@ async fn copy(
         let silent = |client: &NodeClient, error| CopyError { client: client.clone(), error, begun: false };
         (from_link.map_err(|error| silent(from, error))?, to_link.map_err(|error| silent(to, error))?)
     };
-    let is_resized =
-        [from_image, to_image].iter().any(|it| matches!(it, CopyEndpoint::Backup(it) if it.is_resized()));
-    for (client, link) in [(from, &from_link), (to, &to_link)] {
-        if is_resized && link.info.protocol < 4 {
-            let why = link.info.needs_upgrade(client.name(), "incremental backups of resized or new disks");
-            return Err(CopyError {
-                client: client.clone(),
-                error: CallError::Incompatible(why),
-                begun: false,
-            });
-        }
-    }
     let of_from = |error| CopyError { client: from.clone(), error, begun: true };
     let of_to = |error| CopyError { client: to.clone(), error, begun: true };
     let request = v1::ReadImageRequest {

@@ -22,7 +22,6 @@ use super::{
     link::Link,
 };
 
-const PROTOCOL: u32 = 4;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The source attaches the volume and counts its data first.
 const OFFER_LIMIT: Duration = Duration::from_secs(3600);
@@ -134,14 +133,7 @@ impl Transfer<'_> {
 
     async fn attempt(&self, reached: &mut Option<u64>) -> Result<Attempt, CopyFailure> {
         let ((from, source), (to, _)) = (&self.from, &self.to);
-        let too_old = |node: &NodeClient, link: &Link| {
-            (link.info.protocol < PROTOCOL)
-                .then(|| Attempt::Impossible(link.info.needs_upgrade(node.name(), "direct transfers")))
-        };
         let to_link = to.ready(&mut Attempts::new(false)).await.map_err(CopyFailure::Target)?;
-        if let Some(impossible) = too_old(to, &to_link) {
-            return Ok(impossible);
-        }
         // It may be running already, as after a change of master.
         let earlier = self.pull(&to_link, None, reached).await?;
         if !matches!(
@@ -154,9 +146,6 @@ impl Transfer<'_> {
             reached.get_or_insert(0);
         }
         let from_link = from.ready(&mut Attempts::new(false)).await.map_err(CopyFailure::Source)?;
-        if let Some(impossible) = too_old(from, &from_link) {
-            return Ok(impossible);
-        }
         let source = if from.name() == to.name() {
             Source::Local(source.clone())
         } else {

@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_core::{
-    access::{Access, Caller, CallerKind, OidcIdentity, OidcProvider, Subject, User},
-    ops::NeededRelease,
-};
+use muster_core::access::{Access, Caller, CallerKind, OidcIdentity, OidcProvider, Subject, User};
 use muster_host::web::Password;
 use muster_proto::v1::{self, login_request::Proof, login_service_server::LoginService};
 use tokio::{sync::Semaphore, task::spawn_blocking};
@@ -16,7 +13,7 @@ use super::{
     access::{ClientRequest, oidc},
     permits::in_turn,
 };
-use crate::leader::{failed_logins::Evidence, jobs::admission, sessions::LIFETIME_MS, state::LeaderState};
+use crate::leader::{failed_logins::Evidence, sessions::LIFETIME_MS, state::LeaderState};
 
 /// The groups that a refusal names.
 const GROUPS_SHOWN: usize = 10;
@@ -101,10 +98,6 @@ impl Logins {
             )));
         }
         let cluster = handle.cluster()?;
-        if !factors.has(user) {
-            // An older master would let the password alone pass.
-            admission::check_candidates(handle, &cluster, NeededRelease::SECOND_FACTORS).await?;
-        }
         let challenge = Some(factors.challenge(handle, &cluster, user, proof).await?);
         call.audit(|it| "LoginChallenge".clone_into(&mut it.action));
         Ok(Response::new(v1::LoginResponse { challenge, ..v1::LoginResponse::default() }))

@@ -8,7 +8,6 @@ use tonic::{Request, Response, Status};
 use super::access::{ClientRequest, change_hooks};
 use crate::leader::{
     events::notifications::{self, Target, Verb},
-    jobs::admission::check_candidates,
     state::LeaderState,
 };
 
@@ -55,9 +54,6 @@ impl NotificationService for Notifications {
         changed.sort();
         let request = request.into_inner();
         let target = self.0.notifier.preview(&self.0.handle, &request)?;
-        if let Some(needed) = target.needs_release() {
-            check_candidates(&self.0.handle, &*self.0.handle.cluster()?, needed).await?;
-        }
         self.ask_guards(&call, &request.name, &target, Verb::Set).await?;
         let info = self.0.notifier.set(&self.0.handle, request, &target).await?;
         let shown = changed

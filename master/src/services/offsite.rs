@@ -7,7 +7,6 @@ use muster_core::{
     certificates::ClientRole::Operator,
     model::Cluster,
     offsite::{Interest, Selection, TaskKind},
-    ops::NeededRelease,
 };
 use muster_host::{lock, wall_clock_ms};
 use muster_proto::{
@@ -19,7 +18,6 @@ use tonic::{Request, Response, Status};
 use super::access::ClientRequest;
 use crate::leader::{
     backup_tasks::{self, Decided, Scope},
-    jobs::admission,
     offsite::{self, store_copy::internal},
     state::LeaderState,
 };
@@ -142,7 +140,6 @@ impl OffsiteService for Offsite {
             (ClientRequest::of(&request)?, self.0.handle.cluster()?, &self.0.authority);
         let (name, change) = wire::read_secrets(request.into_inner())?;
         call.audit(|entry| entry.target = name.to_string());
-        admission::check_candidates(&self.0.handle, &cluster, NeededRelease::REMOTES).await?;
         let before = cluster.offsite.remotes.get(&name).and_then(|it| keys.remote_secrets(it.secrets_id));
         let secrets = before.unwrap_or_default().changed(change).map_err(Status::invalid_argument)?;
         let id = keys.store_remote_secrets(secrets, wall_clock_ms()).await.map_err(internal)?;

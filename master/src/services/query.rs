@@ -541,6 +541,6 @@ mod tests {
         assert_eq!(shown(v1::RunState::Running, bytes(), true).as_ref(), Some(&spec));
         assert_eq!(shown(v1::RunState::Running, bytes(), false), None);
         assert_eq!(shown(v1::RunState::ShutDown, bytes(), true), None);
-        assert_eq!(shown(v1::RunState::Running, Vec::new(), true), None, "a node of protocol 2");
+        assert_eq!(shown(v1::RunState::Running, Vec::new(), true), None, "the node has lost its record");
     }
 }

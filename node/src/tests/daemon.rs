@@ -169,7 +169,7 @@ pub(super) fn context(epoch: u64, serial: u64) -> Option<v1::CallContext> {
 
 pub(super) fn hello(epoch: u64, serial: u64, alive_jobs: &[u64]) -> v1::HelloRequest {
     v1::HelloRequest {
-        protocols: None,
+        protocols: Some(muster_proto::transport::PROTOCOLS),
         context: context(epoch, serial),
         version: "0".to_owned(),
         alive_jobs: alive_jobs.to_vec(),

@@ -22,20 +22,11 @@ fn guest_start() -> Call {
     let guest = Guest {
         instance_uuid: uuid(1),
         name: "web1".to_owned(),
-        memory_mib: 512,
-        vcpus: 2,
-        disks: vec![GuestDisk {
-            name: "sda".to_owned(),
-            disk_uuid: uuid(2),
-            size_mib: 64,
-            ..GuestDisk::default()
-        }],
-        ip: None,
-        mac: "aa:00:00:00:00:01".to_owned(),
+        be_params: [("maxmem".to_owned(), "512".to_owned()), ("vcpus".to_owned(), "2".to_owned())].into(),
+        disks: vec![GuestDisk { size_mib: 64, ..crate::qemu::disk(2, 0) }],
+        ports: 4,
         os: "none".to_owned(),
         hypervisor: "fake".to_owned(),
-        accel: "auto".to_owned(),
-        nic: "user".to_owned(),
         ..Guest::default()
     };
     Call::GuestStart(GuestStart { guest: Some(guest), force: false, paused: false, lock_wait_ms: 0 })
@@ -286,7 +277,7 @@ async fn calls_that_wait_for_their_turn_end_without_having_begun() {
     assert_eq!(names(&program.path("storage_dir")), Vec::<String>::new());
     // The other job's call goes on until it, too, is not alive.
     let hello = |alive_jobs| HelloRequest {
-        protocols: None,
+        protocols: Some(muster_proto::transport::PROTOCOLS),
         context: crate::program::context(),
         version: "0".to_owned(),
         alive_jobs,

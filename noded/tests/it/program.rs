@@ -60,7 +60,7 @@ impl Program {
         guests: Vec<v1::InstanceGeneration>,
     ) -> Result<v1::HelloResponse, Status> {
         let request = v1::HelloRequest {
-            protocols: None,
+            protocols: Some(muster_proto::transport::PROTOCOLS),
             context,
             version: "0.0.0".to_owned(),
             // No test has more.

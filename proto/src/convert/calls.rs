@@ -2,7 +2,7 @@
 
 use muster_core::{
     calls::{CallAnswer, CopyEndpoint, FLUSH_KEY, MirrorStatus, NodeCall, Output, disk_path_key},
-    devices::{DISKS_MAX, PoolName, VOLUMES_MAX},
+    devices::{DISKS_MAX, VOLUMES_MAX},
     model::Export,
     spec::DiskSpec,
     text::visible_line,
@@ -10,7 +10,7 @@ use muster_core::{
 use uuid::Uuid;
 
 use super::{
-    WireError, fields, guest,
+    WireError, fields,
     message::{Field, variants},
     mirror,
     storage::split_volume,
@@ -22,15 +22,10 @@ const WARNINGS_MAX: usize = 32;
 const WARNING_CHARS_MAX: usize = 4096;
 
 fn read_create(wire: v1::DiskCreate) -> Result<NodeCall, WireError> {
-    // A master of protocol 2 sends a disk template instead of a pool.
-    let pool = match wire.details {
-        Some(_) => Field::read("disk_template", wire.disk_template)?,
-        None => PoolName::built_in(fields::disk_template("disk_template", &wire.disk_template)?),
-    };
     Ok(NodeCall::DiskCreate {
         disk: fields::uuid("disk_uuid", &wire.disk_uuid)?,
         size_mib: wire.size_mib,
-        pool,
+        pool: Field::read("disk_template", wire.disk_template)?,
         info: Field::read("details", wire.details)?,
     })
 }
@@ -142,11 +137,6 @@ impl From<Output> for v1::Output {
             offers: output.offers.into_iter().map(|(uuid, offer)| (uuid.to_string(), offer.into())).collect(),
             mirrors: output.mirrors.into_iter().map(mirror).collect(),
             same_uuids: output.same.iter().map(Uuid::to_string).collect(),
-            machines: output
-                .running
-                .iter()
-                .map(|spec| (spec.uuid.to_string(), guest::protocol2::machine(spec)))
-                .collect(),
             running: output.running.map(|spec| (*spec).into()),
             disk_paths: (0..).map_while(|index| output.result.get(&disk_path_key(index)).cloned()).collect(),
             flush_us: output.result.get(FLUSH_KEY).and_then(|text| text.parse().ok()),

@@ -84,7 +84,7 @@ pub fn read_policy(wire: v1::FirewallPolicy) -> Result<NodePolicy, WireError> {
     Ok(policy)
 }
 
-/// Returns the modes in which a node cannot enforce security groups. One from before 0.4.0 reports no firewall.
+/// Returns the modes in which a node cannot enforce security groups. One that only runs hooks reports no firewall.
 pub fn lacking_modes(state: &v1::NodeState) -> TapModes {
     state.firewall.as_ref().map_or(TapModes::BOTH, |it| TapModes {
         bridged: it.lacks_bridged.is_some(),

@@ -1,7 +1,6 @@
 //! Converts the specification of a guest between protobuf and core types.
 
 mod layout;
-pub(super) mod protocol2;
 #[cfg(test)]
 mod tests;
 
@@ -9,7 +8,7 @@ use std::collections::BTreeMap;
 
 use muster_core::{
     devices::{DeviceName, NICS_MAX, PORTS_MAX, Slot, VOLUMES_MAX},
-    params::{Accel, Overrides, ParamSet, ParamValue, Params},
+    params::{Accel, NicMode, Overrides, ParamSet, ParamValue, Params},
     spec::{DiskSpec, GuestSpec, Machine, NetworkSpec, NicSpec, StartParams},
 };
 use prost::Message;
@@ -22,8 +21,8 @@ const WORD_BYTES_MAX: usize = 2048;
 /// Longest serial number that virtio shows.
 const SERIAL_BYTES_MAX: usize = 20;
 
-/// Encodes a specification for `GuestState.spec`: without the content of its seed, and without the fields that only
-/// protocol 2 needs.
+/// Encodes a specification for `GuestState.spec`: without the content of its seed, and without the fields that
+/// only calls have.
 pub fn encode_spec(spec: &GuestSpec) -> Vec<u8> {
     write(spec.public()).encode_to_vec()
 }
@@ -38,15 +37,23 @@ pub(super) fn required(wire: Option<v1::Guest>) -> Result<Box<GuestSpec>, WireEr
     wire.ok_or(WireError::Missing { field: "guest" })?.try_into().map(Box::new)
 }
 
+/// A node of 0.4.0 hashes six fields into its call journal, and would refuse a repeated call that lacks them. No node reads
+/// them otherwise, and version 2 of the [repeat key](super::repeat_key) leaves them out.
 impl From<GuestSpec> for v1::Guest {
     fn from(spec: GuestSpec) -> Self {
-        let short = protocol2::short_forms(&spec);
-        let v1::Guest { memory_mib, vcpus, ip, mac, accel, nic, .. } = short;
-        v1::Guest { memory_mib, vcpus, ip, mac, accel, nic, ..write(spec) }
+        let nic = spec.nics.first();
+        v1::Guest {
+            memory_mib: spec.be.memory_mib(),
+            vcpus: spec.be.vcpus.0,
+            ip: nic.and_then(|nic| nic.ip).map(|ip| ip.to_string()),
+            mac: nic.map(|nic| nic.mac.to_string()).unwrap_or_default(),
+            accel: spec.hv.accelerator().show(),
+            nic: nic.map_or_else(|| NicMode::None.show(), |nic| nic.params.short_form()),
+            ..write(spec)
+        }
     }
 }
 
-/// Writes the fields that protocol 3 reads.
 fn write(spec: GuestSpec) -> v1::Guest {
     let GuestSpec {
         uuid,
@@ -141,7 +148,7 @@ impl TryFrom<v1::Guest> for GuestSpec {
             mac: _,
             accel: _,
             nic: _,
-        } = if wire.ports == 0 { protocol2::upgrade(wire)? } else { wire };
+        } = wire;
         let too_many = || WireError::wrong("guest.ports", &ports.to_string(), "expected at most 32");
         fields::count(
             "guest.disks",

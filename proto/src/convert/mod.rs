@@ -30,7 +30,6 @@ pub mod os;
 pub mod parameters;
 pub mod params;
 pub mod placement;
-pub mod protocol2;
 pub mod query;
 mod recovery;
 pub mod rehearsal;

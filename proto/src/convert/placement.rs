@@ -22,7 +22,7 @@ impl From<PlacementOptions> for v1::PlacementOptions {
     }
 }
 
-/// The default options are left out, because a master of release 0.1.0 refuses the field.
+/// The default options are left out.
 impl Field for PlacementOptions {
     type Wire = Option<v1::PlacementOptions>;
     fn read(_field: &'static str, wire: Self::Wire) -> Result<Self, WireError> {

@@ -111,7 +111,7 @@ impl TryFrom<v1::Volume> for VolumeRef {
     }
 }
 
-/// A volume in a call that protocol 2 has too: its UUID, and the rest unless that is implied.
+/// A volume in two fields of a call: its UUID, and the rest unless that is implied.
 pub(super) mod split_volume {
     use super::{Field, VolumeRef, WireError, fields, v1};
 

@@ -38,7 +38,7 @@ use super::{
     first_byte::FirstByte,
     prefixed_stream::{Duplex, PrefixedStream},
     single_use_channel::Keepalive,
-    tls_errors::{is_alert, tls_reason_in},
+    tls_errors::tls_reason_in,
     unix_socket::{SocketPathTooLong, check_path},
 };
 
@@ -116,8 +116,6 @@ pub enum DialCause {
     Tls {
         /// The reason in words.
         reason: String,
-        /// The server proved who it is, and then ended the handshake with an alert.
-        is_client_refused: bool,
     },
     /// The other side ended the connection.
     #[error("the peer closed the connection during {stage}")]
@@ -321,8 +319,7 @@ async fn dial(
 fn cause(stage: Stage, error: &io::Error) -> DialCause {
     use io::ErrorKind as Kind;
     if let Some(reason) = tls_reason_in(error) {
-        // In TLS 1.3 the client is done with the handshake before the server has seen its certificate.
-        return DialCause::Tls { reason, is_client_refused: stage == Stage::Http2 && is_alert(error) };
+        return DialCause::Tls { reason };
     }
     let closed = [Kind::UnexpectedEof, Kind::ConnectionReset, Kind::BrokenPipe, Kind::ConnectionAborted];
     match error.kind() {

@@ -43,18 +43,14 @@ pub struct Certificate {
     pub key: Fingerprint,
     /// Its last moment.
     pub not_after: OffsetDateTime,
-    /// Whether it is of a master of release 5759b74.
-    pub is_before_raft: bool,
 }
 
 impl Certificate {
     /// Reads a certificate in DER.
     pub fn read(der: &[u8]) -> Result<Self, PkiError> {
         let unreadable = |_| PkiError::Certificate;
-        let (identity, is_before_raft) = Identity::with_form(der).map_err(unreadable)?;
         Ok(Self {
-            identity,
-            is_before_raft,
+            identity: Identity::from_certificate(der).map_err(unreadable)?,
             fingerprint: Fingerprint::of(der),
             key: Fingerprint::of_key(der).map_err(unreadable)?,
             not_after: Validity::of(der)?.not_after,
@@ -405,7 +401,7 @@ mod tests {
 
     fn caller(identity: Identity, not_after: OffsetDateTime) -> (Caller, Connection) {
         let (fingerprint, key) = (Fingerprint::of(b"certificate"), Fingerprint::of(b"key"));
-        let certificate = Certificate { identity, fingerprint, key, not_after, is_before_raft: false };
+        let certificate = Certificate { identity, fingerprint, key, not_after };
         let address = ([192, 0, 2, 1], 40_000).into();
         (Caller::Certificate { certificate, address }, Connection::unregistered())
     }

@@ -1,8 +1,8 @@
 //! The identity in a certificate: one URI in its subject alternative names, never an address or a host name.
 //!
 //! The forms are `muster:<cluster>/node/<node>`, `muster:<cluster>/master/<node>` and
-//! `muster:<cluster>/client/<client>/<role>`, the last optionally followed by `/gateway`. A master of release 5759b74 has
-//! `/<epoch>` after its node.
+//! `muster:<cluster>/client/<client>/<role>`, the last optionally followed by `/gateway`. A master certificate that
+//! release 5759b74 signed has `/<epoch>` after its node.
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
@@ -99,27 +99,20 @@ impl Identity {
 
     /// Reads the identity from a certificate in DER.
     pub fn from_certificate(der: &[u8]) -> Result<Self, IdentityError> {
-        Ok(Self::with_form(der)?.0)
-    }
-
-    /// Reads the identity, and whether it is written as by a master of release 5759b74.
-    pub(super) fn with_form(der: &[u8]) -> Result<(Self, bool), IdentityError> {
         let (_, certificate) =
             x509_parser::parse_x509_certificate(der).map_err(|_| IdentityError::Certificate)?;
         let names = certificate.subject_alternative_name().map_err(|_| IdentityError::Certificate)?;
         let names = names.map(|extension| extension.value.general_names.as_slice()).unwrap_or_default();
         let [name, more @ ..] = names else { return Err(IdentityError::NotOneName(0)) };
         let GeneralName::URI(uri) = name else { return Err(IdentityError::NotUri) };
-        let with_epoch = master_with_epoch(uri);
-        let has_epoch = with_epoch.is_some();
-        let identity = with_epoch.map_or_else(|| uri.parse(), Ok)?;
+        let identity = master_with_epoch(uri).map_or_else(|| uri.parse(), Ok)?;
         let for_clients =
             |name: &GeneralName<'_>| matches!(name, GeneralName::DNSName(_) | GeneralName::IPAddress(_));
         let master = matches!(identity.kind, IdentityKind::Master { .. });
         if !(more.is_empty() || master && more.iter().all(for_clients)) {
             return Err(IdentityError::NotOneName(names.len()));
         }
-        Ok((identity, has_epoch))
+        Ok(identity)
     }
 
     /// The DNS name that stands beside the identity: clients that were not written here check a name and nothing else.

@@ -65,14 +65,14 @@ pub use self::{
     list_items::{LIST_ITEMS_MAX, ListItems},
     not_master::{
         ELECTION_LIMIT, WARNING, is_not_a_candidate, is_not_the_master, names_another_master, no_cluster,
-        no_master, not_a_candidate, not_the_master, redirect, release_without_cluster,
+        no_master, not_a_candidate, not_the_master, redirect,
     },
     pki::{
         CA_LIFETIME, CSR_BYTES_MAX, Ca, LEAF_LIFETIME, PkiError, PrivateKeyPem, START_EARLIER, Signed,
         Validity, certificate_key_fingerprint, certificate_pem, csr_key_fingerprint, csr_of, is_ca_of,
         key_fingerprint, leaf_expiry_ms, new_key_and_csr,
     },
-    protocols::{PROTOCOLS, check_protocols, common_protocol, incompatible, is_incompatible},
+    protocols::{PROTOCOLS, check_protocols, incompatible, is_incompatible},
     roles::{
         ClientRole, ClientRoleError, EPOCH_SEEN, METHODS, Role, Roles, is_for_clients, purpose, roles_for,
     },

@@ -151,6 +151,6 @@ async fn watch(channel: &Channel) -> Streaming<HealthCheckResponse> {
 
 fn tls_reason(result: Result<Channel, DialError>) -> String {
     let cause = result.unwrap_err().cause;
-    let DialCause::Tls { reason, .. } = cause else { panic!("not a TLS failure: {cause:?}") };
+    let DialCause::Tls { reason } = cause else { panic!("not a TLS failure: {cause:?}") };
     reason
 }

@@ -24,11 +24,6 @@ pub(crate) fn tls_reason_in(error: &io::Error) -> Option<String> {
     inner.downcast_ref::<rustls::Error>().map(tls_reason)
 }
 
-/// Whether an I/O error is a TLS alert from the other side.
-pub(crate) fn is_alert(error: &io::Error) -> bool {
-    matches!(error.get_ref().and_then(|inner| inner.downcast_ref()), Some(rustls::Error::AlertReceived(_)))
-}
-
 fn certificate_reason(reason: &CertificateError) -> String {
     use CertificateError as Reason;
     match reason {

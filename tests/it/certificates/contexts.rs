@@ -34,7 +34,13 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
         };
     }
     let node_name = || "taken-over".to_owned();
-    let hello = v1::HelloRequest { context: context.clone(), node_name: node_name(), ..Default::default() };
+    let protocols = Some(muster_proto::transport::PROTOCOLS);
+    let hello = v1::HelloRequest {
+        context: context.clone(),
+        protocols,
+        node_name: node_name(),
+        ..Default::default()
+    };
     ask!("AgentService/Hello", hello);
     ask!("AgentService/EndJob", v1::EndJobRequest { context: context.clone(), job_id: 1, call_ids: vec![] });
     let facts = other_facts();

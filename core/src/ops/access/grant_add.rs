@@ -9,10 +9,7 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::ProjectName,
-    ops::{
-        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, examples,
-    },
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 /// Bounds what the admin of a project adds to the store.
@@ -45,15 +42,6 @@ impl Operation for GrantAdd {
     }
 
     fn redact(&mut self) {}
-
-    fn properties(&self) -> Properties {
-        let needed = if self.role == ClientRole::Admin {
-            NeededRelease::PROJECT_ADMINS
-        } else {
-            NeededRelease::ACCESS
-        };
-        Properties { needs_release: self.project.is_some().then_some(needed), ..Properties::default() }
-    }
 
     fn locks(&self) -> Locks {
         common::locks()

@@ -7,10 +7,7 @@ use crate::{
     access::{LoginPolicy, Record},
     locks::Locks,
     model::Cluster,
-    ops::{
-        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, examples,
-    },
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 /// The need of one user for a second factor.
@@ -66,10 +63,6 @@ impl Operation for LoginPolicySet {
     }
 
     fn redact(&mut self) {}
-
-    fn properties(&self) -> Properties {
-        Properties { needs_release: Some(NeededRelease::SECOND_FACTORS), ..Properties::default() }
-    }
 
     fn locks(&self) -> Locks {
         common::locks()

@@ -8,10 +8,7 @@ use crate::{
     edit::Edit,
     locks::Locks,
     model::Cluster,
-    ops::{
-        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, examples,
-    },
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,16 +35,6 @@ impl Operation for OidcSet {
 
     fn redact(&mut self) {
         self.provider.iter_mut().for_each(|provider| provider.client_secret = None);
-    }
-
-    fn properties(&self) -> Properties {
-        Properties {
-            needs_release: self.provider.as_ref().map(|it| match it.is_new_in_0_4_0() {
-                true => NeededRelease::OIDC_SETTINGS,
-                false => NeededRelease::ACCESS,
-            }),
-            ..Properties::default()
-        }
     }
 
     fn locks(&self) -> Locks {

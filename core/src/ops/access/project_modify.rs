@@ -7,10 +7,7 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::ProjectName,
-    ops::{
-        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
-        examples,
-    },
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,10 +34,6 @@ impl Operation for ProjectModify {
     }
 
     fn redact(&mut self) {}
-
-    fn properties(&self) -> Properties {
-        self.settings.properties()
-    }
 
     fn locks(&self) -> Locks {
         common::locks()

@@ -8,7 +8,7 @@ use crate::{
     access::{Ability, Allowed, Project, Record, Resource, Usage},
     model::Cluster,
     names::{GroupName, NetworkName, OsName, RemoteName},
-    ops::{NeededRelease, Plan, Properties, Refusal, common::lookup, examples},
+    ops::{Plan, Refusal, common::lookup, examples},
     storage::PoolName,
 };
 
@@ -72,13 +72,6 @@ impl ProjectSettings {
             ));
         }
         Ok(plan.edit(super::common::put(Record::Project(project))))
-    }
-
-    pub(super) fn properties(&self) -> Properties {
-        let has_quota =
-            [Resource::ImageMib, Resource::BackupMib].iter().any(|it| self.quota.contains_key(it));
-        let is_new = has_quota || self.remotes.is_some() || self.abilities.is_some();
-        Properties { needs_release: is_new.then_some(NeededRelease::SELF_SERVICE), ..Properties::default() }
     }
 
     pub(super) fn example() -> Self {

@@ -10,10 +10,7 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::{ProjectName, TokenName, UserName},
-    ops::{
-        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, examples,
-    },
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 const DAY_MS: u64 = 86_400_000;
@@ -52,10 +49,6 @@ impl Operation for TokenAdd {
 
     fn redact(&mut self) {
         self.secret_sha256.redact();
-    }
-
-    fn properties(&self) -> Properties {
-        Properties { needs_release: Some(NeededRelease::ACCESS), ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -9,10 +9,7 @@ use crate::{
     locks::Locks,
     model::Cluster,
     names::{GroupName, ProjectName, UserName},
-    ops::{
-        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, examples,
-    },
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 const PROJECT_USERS_MAX: usize = 100;
@@ -69,15 +66,6 @@ impl Operation for UserAdd {
 
     fn redact(&mut self) {
         self.password_hash.iter_mut().for_each(Secret::redact);
-    }
-
-    fn properties(&self) -> Properties {
-        let needed = match (&self.project, self.second_factor) {
-            (Some(_), _) => NeededRelease::PROJECT_ADMINS,
-            (None, Some(_)) => NeededRelease::SECOND_FACTORS,
-            (None, None) => NeededRelease::ACCESS,
-        };
-        Properties { needs_release: Some(needed), ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -9,8 +9,8 @@ use crate::{
     model::Cluster,
     names::{GroupName, UserName},
     ops::{
-        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, examples,
+        CheckInput, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -70,12 +70,7 @@ impl Operation for UserModify {
     }
 
     fn properties(&self) -> Properties {
-        let has_factor = self.second_factor.is_some() || self.reset_second_factor;
-        Properties {
-            revokes: self.disabled == Some(true),
-            needs_release: has_factor.then_some(NeededRelease::SECOND_FACTORS),
-            ..Properties::default()
-        }
+        Properties { revokes: self.disabled == Some(true), ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -20,8 +20,8 @@ use crate::{
     offsite::{OffsiteChange, Proof},
     ops::{
         BackupChoice, CheckInput, CloneSource, Condition, ImportSource, Inquiry, InstanceAdd, KnownName,
-        NeededRelease, ObjectKind, Omitted, Operation, PlacementOptions, Plan, Properties, Refusal,
-        RequiredRole, Row, SubmitContext,
+        ObjectKind, Omitted, Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext,
         common::{
             lookup,
             mirroring::{self, StartOptions},
@@ -221,12 +221,7 @@ impl Operation for BackupDrill {
     }
 
     fn properties(&self) -> Properties {
-        Properties {
-            is_copy: true,
-            is_drill: true,
-            needs_release: Some(NeededRelease::BACKUP_SETTINGS),
-            ..Properties::default()
-        }
+        Properties { is_copy: true, is_drill: true, ..Properties::default() }
     }
 
     fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
@@ -267,7 +262,6 @@ impl Operation for BackupDrill {
             .set("INSTANCE_TAGS", original.tags.to_texts().join(" "))
             .set("DRILL_GENERATION", proof.generation.to_string())
             .set("DRILL_REMOTE", proof.remote.as_ref().map_or("", RemoteName::as_str));
-        // As the first step, it also fails on a node of an older release before anything is restored.
         let drop_logs = plan_parts::backup(node, BackupCall::DropLogs { instance: guest.uuid });
         let mut plan = Plan::new().step(drop_logs.clone(), drop_logs.clone());
         plan.condition = Some(Condition::NameIsFree(guest.name.clone()));

@@ -63,12 +63,12 @@ pub struct ExportContext {
     pub former_names: BTreeSet<InstanceName>,
     /// The highest number among its generations that are on the node, but not in the configuration.
     pub unlisted_number: Option<u32>,
-    /// The primary or the backup node, if its release continues a chain only while all disks keep their sizes.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub old_node: Option<NodeName>,
-    /// Whether the backup node may be older than 0.4.0, and so would refuse the present manifest.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub needs_old_manifest: bool,
+    /// Without effect. Stored jobs have it, and a record with an unknown field is refused.
+    #[serde(rename = "old_node", skip_serializing_if = "Option::is_none")]
+    pub retired_node: Option<NodeName>,
+    /// Likewise.
+    #[serde(rename = "needs_old_manifest", skip_serializing_if = "std::ops::Not::not")]
+    pub retired_manifest_flag: bool,
 }
 
 impl ExportContext {
@@ -95,16 +95,6 @@ impl BackupExport {
 
     pub(super) fn is_incremental(&self) -> bool {
         self.incremental || self.schedule.is_some() || self.remote.is_some()
-    }
-
-    /// Returns the manifest of its export, in a version that the backup node reads.
-    pub(super) fn manifest(&self, export: &Export, instance: &Instance) -> String {
-        let mut export = export.clone();
-        if self.context.needs_old_manifest {
-            export.sequence = None;
-            export.disks.iter_mut().for_each(|disk| (disk.id, disk.pool) = (None, None));
-        }
-        manifest::write(&export, instance)
     }
 
     fn stops(&self, instance: &Instance) -> bool {
@@ -333,7 +323,7 @@ impl Operation for BackupExport {
             false => self.plan_read(plan, given, instance, copy_all),
         };
         let publish =
-            NodeCall::ExportPublish { export: export.uuid, manifest: self.manifest(export, instance) };
+            NodeCall::ExportPublish { export: export.uuid, manifest: manifest::write(export, instance) };
         plan =
             plan.step(on_target(publish), discard).edit(Edit::ExportPut { export: Box::new(export.clone()) });
         deletion::plan(plan, older)

@@ -12,8 +12,10 @@ use crate::{
     calls::{BackupCall, BackupImage, CopyEndpoint, GenerationRef},
     edit::Edit,
     model::{
-        Cluster, Disk, Export, ExportedDisk, Instance,
-        backup::{BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Requester, Retention, expected_state},
+        Cluster, Disk, Export, Instance,
+        backup::{
+            BACKUP_DISK_MIB_MAX, GENERATIONS_MAX, Generation, Requester, Retention, expected_state, manifest,
+        },
     },
     names::GenerationName,
     ops::{
@@ -166,13 +168,7 @@ fn parent<'a>(
     if last.directory() != new.directory() {
         return Err("another instance has continued its chain".to_owned());
     }
-    let shape = |disk: &ExportedDisk| (disk.slot, disk.size_mib);
-    match &op.context.old_node {
-        Some(node) if !last.disks.iter().map(shape).eq(new.disks.iter().map(shape)) => Err(format!(
-            "a disk was added, removed or resized since the last generation, and {node} runs a release before 0.3.0"
-        )),
-        Some(_) | None => Ok(last),
-    }
+    Ok(last)
 }
 
 /// Returns the size of the disk in the parent on which the one at this index builds, or 0 if there is none. A disk that has
@@ -259,7 +255,7 @@ pub(super) fn plan(
     let publish = BackupCall::Publish {
         directory,
         name: name.clone(),
-        manifest: op.manifest(export, instance),
+        manifest: manifest::write(export, instance),
         kept: kept(op, given.cluster, checked),
     };
     plan = plan_upload(plan.harmless(plan_parts::backup(&op.node, publish)), op, checked);

@@ -14,7 +14,7 @@ const ALWAYS_SAVED: [&str; 7] = [
     "scsi_controller_type",
     "use_localtime",
 ];
-/// Nodes before 0.3.0 do not know these, so a generation leaves them out if they are off.
+/// A generation that lacks one of these had it off.
 const SAVED_IF_ON: [&str; 2] = ["secure_boot", "tpm"];
 
 /// Returns the hardware that a new generation of an instance saves.

@@ -11,8 +11,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, KnownName, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
-        Row, SubmitContext,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext,
         common::{mirroring, plan_parts},
         examples,
     },
@@ -67,7 +67,7 @@ impl Operation for BurninCheck {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties { needs_release: Some(NeededRelease::BURNINS), is_copy: true, ..Properties::default() }
+        Properties { is_copy: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

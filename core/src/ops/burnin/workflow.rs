@@ -18,8 +18,8 @@ use crate::{
     model::{Cluster, Node},
     names::{InstanceName, NodeName},
     ops::{
-        CheckInput, FollowUp, KnownName, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal,
-        RequiredRole, Row, SubmitContext, common::lookup, examples,
+        CheckInput, FollowUp, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, common::lookup, examples,
     },
     storage::{Pool, PoolName},
 };
@@ -151,7 +151,7 @@ impl Operation for ClusterBurnin {
 
     fn properties(&self) -> Properties {
         // A second one would take the guests of the first for leftovers.
-        Properties { needs_release: Some(NeededRelease::BURNINS), is_serial: true, ..Properties::default() }
+        Properties { is_serial: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -10,8 +10,8 @@ use crate::{
     model::{Client, Cluster},
     names::ClientName,
     ops::{
-        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        access, common::plan_parts, examples,
+        CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, access, common::plan_parts,
+        examples,
     },
 };
 
@@ -52,13 +52,6 @@ impl Operation for ClientCertificateSign {
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::Client(&self.name));
         self.project.iter().map(LockName::Project).fold(locks, Locks::shared)
-    }
-
-    fn properties(&self) -> Properties {
-        Properties {
-            needs_release: self.project.is_some().then_some(NeededRelease::ACCESS),
-            ..Properties::default()
-        }
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Client, Refusal> {

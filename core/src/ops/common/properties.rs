@@ -27,8 +27,6 @@ pub struct Properties {
     pub allocates: bool,
     /// It adds or removes image files on nodes.
     pub changes_images: bool,
-    /// It records something that older master candidates would misread, or would not enforce.
-    pub needs_release: Option<NeededRelease>,
     /// The stored secrets that it gives to a remote, and which must outlive its wait in the queue.
     pub remote_secrets: Option<uuid::Uuid>,
     /// The job whose failed undos it repeats.
@@ -47,39 +45,6 @@ pub struct Properties {
     pub adopts_state: bool,
     /// It updates or promotes standby instances, which no other operation may change.
     pub manages_standbys: bool,
-}
-
-/// A feature that every master candidate must know before it is used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NeededRelease {
-    /// The first release that has it.
-    pub release: &'static str,
-    /// A plural noun, to follow `knows no` in the refusal.
-    pub feature: &'static str,
-}
-
-impl NeededRelease {
-    pub const ACCESS: Self = NeededRelease { release: "0.3.0", feature: "users or projects" };
-    pub const BACKUP_SETTINGS: Self =
-        NeededRelease { release: "0.3.0", feature: "such backup settings or jobs" };
-    pub const ISO_IMAGES: Self = NeededRelease { release: "0.3.0", feature: "ISO images" };
-    pub const TARGET_SETTINGS: Self = NeededRelease { release: "0.4.0", feature: "such settings of targets" };
-    pub const OIDC_SETTINGS: Self =
-        NeededRelease { release: "0.4.0", feature: "such settings for single sign-on" };
-    pub const LOCATIONS: Self = NeededRelease { release: "0.4.0", feature: "such locations of remotes" };
-    pub const PROJECT_ADMINS: Self =
-        NeededRelease { release: "0.4.0", feature: "admins or users of projects" };
-    pub const SECOND_FACTORS: Self = NeededRelease { release: "0.4.0", feature: "second factors" };
-    pub const SELF_SERVICE: Self =
-        NeededRelease { release: "0.4.0", feature: "such rights, images or schedules of projects" };
-    pub const TEMPORARY_SHUTDOWNS: Self = NeededRelease { release: "0.4.0", feature: "temporary shutdowns" };
-    pub const SECURITY_GROUPS: Self = NeededRelease { release: "0.4.0", feature: "security groups" };
-    pub const STANDBYS: Self = NeededRelease { release: "0.4.0", feature: "standby instances" };
-    pub const TRIMS: Self = NeededRelease { release: "0.4.0", feature: "trims" };
-    pub const BURNINS: Self = NeededRelease { release: "0.4.0", feature: "burn-ins" };
-    pub const AWAITED_RESYNCS: Self =
-        NeededRelease { release: "0.4.0", feature: "jobs that wait for a resync" };
-    pub const REMOTES: Self = NeededRelease { release: "0.3.0", feature: "remotes" };
 }
 
 /// How `global-pre.d` and the directories of effects apply to an operation. `docs/hooks/writing.md` lists the exceptions.

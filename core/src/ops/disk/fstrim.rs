@@ -8,8 +8,7 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, KnownName, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
-        Row, SubmitContext,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
         common::{
             mirroring::{self, Replica},
             plan_parts,
@@ -76,10 +75,6 @@ impl Operation for InstanceFstrim {
     }
 
     fn redact(&mut self) {}
-
-    fn properties(&self) -> Properties {
-        Properties { needs_release: Some(NeededRelease::TRIMS), ..Properties::default() }
-    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::Instance(&self.instance))

@@ -12,8 +12,8 @@ use crate::{
     model::{Cluster, CopyState, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, FollowUp, KnownName, MirrorsSettle, MirrorsSync, NeededRelease, ObjectKind, Operation,
-        Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
+        CheckInput, FollowUp, KnownName, MirrorsSettle, MirrorsSync, ObjectKind, Operation, Plan, Properties,
+        Refusal, RequiredRole, Row, SubmitContext,
         common::{lookup, mirroring},
         examples,
     },
@@ -64,11 +64,7 @@ impl Operation for InstanceTrim {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties {
-            needs_release: Some(NeededRelease::TRIMS),
-            drives_mirrors: true,
-            ..Properties::default()
-        }
+        Properties { drives_mirrors: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

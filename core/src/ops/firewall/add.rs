@@ -9,8 +9,8 @@ use crate::{
     model::Cluster,
     names::SecurityGroupName,
     ops::{
-        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, common::plan_parts, examples,
+        CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
+        common::plan_parts, examples,
     },
 };
 
@@ -42,10 +42,6 @@ impl Operation for SecurityGroupAdd {
     }
 
     fn redact(&mut self) {}
-
-    fn properties(&self) -> Properties {
-        Properties { needs_release: Some(NeededRelease::SECURITY_GROUPS), ..Properties::default() }
-    }
 
     fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::SecurityGroup(&self.name));

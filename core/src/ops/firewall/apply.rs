@@ -8,8 +8,8 @@ use crate::{
     model::Cluster,
     names::SecurityGroupName,
     ops::{
-        CheckInput, FollowUp, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
-        Row, SubmitContext, desired::ExpectedChanges, examples,
+        CheckInput, FollowUp, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
+        desired::ExpectedChanges, examples,
     },
 };
 
@@ -42,10 +42,6 @@ impl Operation for SecurityGroupApply {
     }
 
     fn redact(&mut self) {}
-
-    fn properties(&self) -> Properties {
-        Properties { needs_release: Some(NeededRelease::SECURITY_GROUPS), ..Properties::default() }
-    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::SecurityGroup(&self.name))

@@ -8,10 +8,7 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::SecurityGroupName,
-    ops::{
-        CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, examples,
-    },
+    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,10 +34,6 @@ impl Operation for SecurityGroupRemove {
     }
 
     fn redact(&mut self) {}
-
-    fn properties(&self) -> Properties {
-        Properties { needs_release: Some(NeededRelease::SECURITY_GROUPS), ..Properties::default() }
-    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::SecurityGroup(&self.name))

@@ -20,9 +20,8 @@ use crate::{
     names::{InstanceName, NodeName},
     offsite::OffsiteChange,
     ops::{
-        BackupChoice, CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, NeededRelease,
-        ObjectKind, OpenRoles, Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext,
+        BackupChoice, CheckInput, HookRow, Hooks, ImportSource, Inquiry, KnownName, ObjectKind, OpenRoles,
+        Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row, SubmitContext,
         backup::hardware,
         common::{guest, hooks, lookup, mirroring, plan_parts, volumes},
         disk::recreate::check_nodes,
@@ -231,7 +230,6 @@ impl Operation for InstanceRestore {
     fn properties(&self) -> Properties {
         Properties {
             is_copy: true,
-            needs_release: Some(NeededRelease::BACKUP_SETTINGS),
             waives_policy: true,
             allocates: self.is_lost || !self.nodes.is_empty(),
             ..Properties::default()

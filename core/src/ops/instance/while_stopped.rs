@@ -7,9 +7,9 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, FollowUp, InstanceRestore, InstanceShutdown, InstanceStart, KnownName, NeededRelease,
-        ObjectKind, Op, Operation, OsCapture, Plan, Properties, Refusal, RequiredRole, Row, SnapshotRollback,
-        SubmitContext, common::lookup, examples,
+        CheckInput, FollowUp, InstanceRestore, InstanceShutdown, InstanceStart, KnownName, ObjectKind, Op,
+        Operation, OsCapture, Plan, Properties, Refusal, RequiredRole, Row, SnapshotRollback, SubmitContext,
+        common::lookup, examples,
     },
 };
 
@@ -85,11 +85,7 @@ impl Operation for InstanceWhileStopped {
     }
 
     fn properties(&self) -> Properties {
-        Properties {
-            needs_admin: self.job.required_role() == RequiredRole::Admin,
-            needs_release: Some(NeededRelease::TEMPORARY_SHUTDOWNS),
-            ..Properties::default()
-        }
+        Properties { needs_admin: self.job.required_role() == RequiredRole::Admin, ..Properties::default() }
     }
 
     fn redact(&mut self) {

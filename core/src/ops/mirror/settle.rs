@@ -9,8 +9,8 @@ use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
     ops::{
-        CheckInput, GlobalGuard, KnownName, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal,
-        RequiredRole, Row,
+        CheckInput, GlobalGuard, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
+        Row,
         common::{lookup, mirroring, plan_parts},
         examples,
     },
@@ -49,12 +49,7 @@ impl Operation for MirrorsSettle {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        Properties {
-            global_guard: GlobalGuard::Skipped,
-            is_copy: self.wait,
-            needs_release: self.wait.then_some(NeededRelease::AWAITED_RESYNCS),
-            ..Properties::default()
-        }
+        Properties { global_guard: GlobalGuard::Skipped, is_copy: self.wait, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

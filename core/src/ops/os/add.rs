@@ -11,12 +11,11 @@ use crate::{
     model::Cluster,
     names::{NodeName, OsName, ProjectName},
     ops::{
-        CheckInput, KnownName, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
-        Row,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
         common::{lookup, plan_parts},
         examples,
     },
-    os_image::{IMAGES_MAX, ImageContent, ImageFormat, OsImage, PROJECT_IMAGES_MAX, Sha256Hex},
+    os_image::{IMAGES_MAX, ImageContent, OsImage, PROJECT_IMAGES_MAX, Sha256Hex},
 };
 
 /// The operation that adds an image. `node`, `upload` and `content` come from the response to the upload.
@@ -102,9 +101,7 @@ impl Operation for OsAdd {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        let of_format = (self.content.format == ImageFormat::Iso).then_some(NeededRelease::ISO_IMAGES);
-        let needs_release = self.project.as_ref().map(|_| NeededRelease::SELF_SERVICE).or(of_format);
-        Properties { is_copy: true, changes_images: true, needs_release, ..Properties::default() }
+        Properties { is_copy: true, changes_images: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -9,8 +9,8 @@ use crate::{
     model::Cluster,
     names::{InstanceName, OsName, ProjectName},
     ops::{
-        CheckInput, KnownName, NeededRelease, ObjectKind, Operation, OsAdd, Plan, Properties, Refusal,
-        RequiredRole, Row, SubmitContext,
+        CheckInput, KnownName, ObjectKind, Operation, OsAdd, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext,
         common::{hooks, plan_parts},
         examples,
     },
@@ -53,8 +53,7 @@ impl Operation for OsCapture {
     fn redact(&mut self) {}
 
     fn properties(&self) -> Properties {
-        let needs_release = Some(NeededRelease::SELF_SERVICE);
-        Properties { is_copy: true, changes_images: true, needs_release, ..Properties::default() }
+        Properties { is_copy: true, changes_images: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -14,8 +14,8 @@ use crate::{
     names::RemoteName,
     offsite::{Backend, OffsiteChange, Remote, RemoteState},
     ops::{
-        CheckInput, KnownName, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
-        Row, SubmitContext, common::plan_parts, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
+        SubmitContext, common::plan_parts, examples,
     },
 };
 
@@ -58,11 +58,7 @@ impl Operation for RemoteAdd {
     }
 
     fn properties(&self) -> Properties {
-        Properties {
-            needs_release: self.settings.needs_release().or(Some(NeededRelease::BACKUP_SETTINGS)),
-            remote_secrets: self.settings.secrets_id,
-            ..Properties::default()
-        }
+        Properties { remote_secrets: self.settings.secrets_id, ..Properties::default() }
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Remote, Refusal> {

@@ -74,11 +74,7 @@ impl Operation for RemoteModify {
     }
 
     fn properties(&self) -> Properties {
-        Properties {
-            needs_release: self.settings.needs_release(),
-            remote_secrets: self.settings.secrets_id,
-            ..Properties::default()
-        }
+        Properties { remote_secrets: self.settings.secrets_id, ..Properties::default() }
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Remote, Refusal> {

@@ -12,7 +12,6 @@ use crate::{
     },
     names::NodeName,
     offsite::{Location, Remote},
-    ops::NeededRelease,
     ops::{
         Refusal,
         common::{lookup, plan_parts},
@@ -44,10 +43,6 @@ impl RemoteSettings {
     pub(super) fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::ClusterParameters);
         self.node.iter().map(LockName::Node).fold(locks, Locks::shared)
-    }
-
-    pub(super) fn needs_release(&self) -> Option<NeededRelease> {
-        self.location.as_ref().is_some_and(Location::is_new_in_0_4_0).then_some(NeededRelease::LOCATIONS)
     }
 
     pub(super) fn apply(&self, cluster: &Cluster, before: Remote) -> Result<Remote, Refusal> {

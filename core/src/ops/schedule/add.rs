@@ -8,8 +8,8 @@ use crate::{
     model::{Cluster, backup::BackupSchedule},
     names::ScheduleName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
+        examples,
     },
 };
 
@@ -44,10 +44,6 @@ impl Operation for ScheduleAdd {
     }
 
     fn redact(&mut self) {}
-
-    fn properties(&self) -> Properties {
-        self.settings.properties()
-    }
 
     fn locks(&self) -> Locks {
         self.settings.locks()

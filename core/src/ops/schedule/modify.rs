@@ -11,8 +11,8 @@ use crate::{
     },
     names::ScheduleName,
     ops::{
-        CheckInput, KnownName, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole, Row,
-        SubmitContext, common::lookup, examples,
+        CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
+        common::lookup, examples,
     },
 };
 
@@ -44,10 +44,6 @@ impl Operation for ScheduleModify {
     }
 
     fn redact(&mut self) {}
-
-    fn properties(&self) -> Properties {
-        self.settings.properties()
-    }
 
     fn locks(&self) -> Locks {
         self.settings.locks()

@@ -14,10 +14,7 @@ use crate::{
         },
     },
     names::{InstanceName, NodeName, ProjectName, RemoteName, ScheduleName},
-    ops::{
-        Change, CheckInput, KnownName, NeededRelease, Plan, Properties, Refusal, backup::drill,
-        common::lookup,
-    },
+    ops::{Change, CheckInput, KnownName, Plan, Refusal, backup::drill, common::lookup},
     storage::PoolName,
     tags::Tag,
     text,
@@ -76,20 +73,6 @@ impl ScheduleSettings {
     pub(super) fn locks(&self) -> Locks {
         let locks = Locks::within_cluster().exclusive(LockName::ClusterParameters);
         self.node.iter().fold(locks, |locks, node| locks.shared(LockName::Node(node)))
-    }
-
-    pub(super) fn properties(&self) -> Properties {
-        let is_new = self.time_zone.is_some()
-            || self.every_ms.or(self.drill_every_ms).is_some()
-            || self.keep_last.is_some()
-            || self.remote.is_some();
-        let is_for_teams = self.projects.is_some() || self.locked.is_some();
-        Properties {
-            needs_release: is_for_teams
-                .then_some(NeededRelease::SELF_SERVICE)
-                .or(is_new.then_some(NeededRelease::BACKUP_SETTINGS)),
-            ..Properties::default()
-        }
     }
 
     fn drills(&self, given: CheckInput<'_>, before: Option<&Drills>) -> Result<Option<Drills>, Refusal> {

@@ -11,8 +11,8 @@ use crate::{
     names::{InstanceName, NetworkName, ProjectName, RemoteName},
     offsite::{Following, OffsiteChange, TaskKey, TaskKind},
     ops::{
-        Change, CheckInput, NeededRelease, ObjectKind, Operation, Plan, Properties, Refusal, RequiredRole,
-        Row, SubmitContext, common::allocation, examples,
+        Change, CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext,
+        common::allocation, examples,
     },
     params::{BeParams, HvParams, ParamChange},
     storage::PoolName,
@@ -108,10 +108,6 @@ impl Operation for StandbyFollow {
     }
 
     fn redact(&mut self) {}
-
-    fn properties(&self) -> Properties {
-        Properties { needs_release: Some(NeededRelease::STANDBYS), ..Properties::default() }
-    }
 
     fn locks(&self) -> Locks {
         Locks::within_cluster().exclusive(LockName::ClusterParameters)

@@ -16,9 +16,8 @@ use crate::{
     names::{InstanceName, NodeName, RemoteName},
     offsite::{Listing, Offer, OffsiteChange, Remote, RemoteBackup, Selection, StandbyState},
     ops::{
-        CheckInput, ImportSource, Inquiry, KnownName, Listed, NeededRelease, ObjectKind, OpenRoles,
-        Operation, PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row, SiteRestore,
-        SubmitContext,
+        CheckInput, ImportSource, Inquiry, KnownName, Listed, ObjectKind, OpenRoles, Operation,
+        PlacementOptions, Plan, Properties, Refusal, RequiredRole, Row, SiteRestore, SubmitContext,
         common::{plan_parts, standbys, volumes},
         examples,
     },
@@ -339,7 +338,6 @@ impl Operation for StandbyUpdate {
             // The other cluster has decided what the instance is.
             waives_policy: true,
             manages_standbys: true,
-            needs_release: Some(NeededRelease::STANDBYS),
             ..Properties::default()
         }
     }

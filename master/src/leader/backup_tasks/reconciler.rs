@@ -14,7 +14,6 @@ use muster_core::{
     },
     engine::Job,
     model::{Cluster, backup::Requester},
-    names::NodeName,
     offsite::{Cohort, TaskKey, TaskKind},
     ops::Op,
 };
@@ -122,20 +121,11 @@ fn awaited(term: &LeaderState, cluster: &Cluster, unfinished: &[Arc<Job>], now_m
     cohorts
 }
 
-/// Keeps uploads out of batches that an older node could not write or list, and from waiting for nothing.
-fn limit_batches(
-    term: &LeaderState,
-    cluster: &Cluster,
-    all: &mut [BackupTask],
-    awaited: &dyn Fn() -> BTreeSet<Cohort>,
-) {
-    let shares = |node: &NodeName| term.handle.nodes.node(node).is_ok_and(|it| it.shares_snapshots());
+/// Keeps uploads from waiting for a batch that nothing else will join.
+fn limit_waits(all: &mut [BackupTask], awaited: &dyn Fn() -> BTreeSet<Cohort>) {
     let awaited = LazyCell::new(awaited);
-    for task in all {
-        let remote = task.key.remote.as_ref().and_then(|name| cluster.offsite.remotes.get(name));
-        let (Some(next), Some(remote)) = (&mut task.next, remote) else { continue };
-        next.cohort = next.cohort.take().filter(|_| shares(&next.node) && shares(&remote.node));
-        next.may_wait = next.may_wait && next.cohort.as_ref().is_some_and(|it| awaited.contains(it));
+    for next in all.iter_mut().filter_map(|task| task.next.as_mut()) {
+        next.may_wait = next.may_wait && next.cohort.as_ref().is_some_and(|cohort| awaited.contains(cohort));
     }
 }
 
@@ -161,7 +151,7 @@ fn decide_with(term: &LeaderState, cluster: &Cluster, scope: Scope, unfinished: 
         .or_else(|| handle.why_no_jobs());
     let reachable = fresh_states(&handle.nodes, cluster);
     if scope == Scope::Offsite {
-        limit_batches(term, cluster, &mut all, &|| awaited(term, cluster, unfinished, now_ms));
+        limit_waits(&mut all, &|| awaited(term, cluster, unfinished, now_ms));
     }
     let busy = BusyInstances::observe(&handle.view, |job| job.stage().is_some());
     let rules = handle.view.queue_rules();

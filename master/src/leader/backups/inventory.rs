@@ -23,8 +23,7 @@ pub(crate) struct Inventory {
     pub(crate) unreadable: Vec<String>,
 }
 
-/// Asks a node for its backups, leaving out those that jobs and cleanups are creating or deleting. For a node before
-/// protocol 4, it finds only missing directories.
+/// Asks a node for its backups, leaving out those that jobs and cleanups are creating or deleting.
 ///
 /// # Errors
 /// If the node is unreachable or cannot read its export directory.

@@ -32,8 +32,6 @@ pub(super) struct Listing {
     pub(super) errors: Vec<String>,
     /// The directories that were skipped or could not be read.
     unknown: BTreeSet<Uuid>,
-    /// The directories of a node before protocol 4, which does not report their content.
-    assumed: BTreeSet<Uuid>,
 }
 
 impl Listing {
@@ -50,9 +48,7 @@ impl Listing {
         };
         let mut listing = Listing { unknown: skipped, ..Listing::default() };
         for _ in 0..PAGES_MAX {
-            let Some(page) = client.list_backups(request.clone()).await? else {
-                return Self::from_state(handle, node).await;
-            };
+            let page = client.list_backups(request.clone()).await?;
             for directory in page.directories {
                 request.after.clone_from(&directory.uuid);
                 listing.add(directory);
@@ -62,17 +58,6 @@ impl Listing {
             }
         }
         Err(unusable(format!("its list of backups has more than {PAGES_MAX} pages")))
-    }
-
-    async fn from_state(handle: &ClusterHandle, node: &NodeName) -> Result<Self, CallError> {
-        let state = handle.nodes.refresh_live(std::slice::from_ref(node)).await.remove(node);
-        let state = state.ok_or_else(|| unusable("it has reported no state".to_owned()))??;
-        // A node that cannot read the directory reports it as empty.
-        if let Some(problem) = state.problems.first().filter(|_| state.exports.is_empty()) {
-            return Err(unusable(visible_line(problem)));
-        }
-        let assumed = state.exports.iter().filter_map(|uuid| Uuid::try_parse(uuid).ok()).collect();
-        Ok(Listing { assumed, ..Listing::default() })
     }
 
     fn add(&mut self, directory: v1::BackupDirectory) {
@@ -90,8 +75,7 @@ impl Listing {
 
     /// Whether the node lacks a file of an export; `None` if that is unknown.
     pub(super) fn lacks(&self, export: &Export) -> Option<bool> {
-        let is_there = self.assumed.contains(&export.directory())
-            || self.found.get(&location(export)).is_some_and(|disks| *disks >= export.disks.len());
+        let is_there = self.found.get(&location(export)).is_some_and(|disks| *disks >= export.disks.len());
         (!self.unknown.contains(&export.directory())).then_some(!is_there)
     }
 }

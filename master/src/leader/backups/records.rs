@@ -103,9 +103,6 @@ async fn prepare_export(
     context: &mut ExportContext,
 ) {
     let instance = InstanceName::parse(name).ok().and_then(|name| cluster.instances.get(&name));
-    let is_old = |node: &&NodeName| handle.nodes.info(node).is_some_and(|info| info.protocol < 4);
-    context.old_node = instance.map(|it| &it.primary).into_iter().chain([node]).find(is_old).cloned();
-    context.needs_old_manifest = handle.nodes.info(node).is_none_or(|info| info.protocol < 5);
     let named = cluster.exports_named(name, node);
     context.former_names =
         named.iter().map(|it| &it.instance).filter(|it| it.as_str() != name).cloned().collect();

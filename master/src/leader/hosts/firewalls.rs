@@ -92,7 +92,7 @@ impl Firewalls {
             self.record(node, |it| it.sent.as_ref().is_some_and(|sent| sent.as_ref() != Ok(digest)));
         match handle.nodes.state(node).and_then(|(state, _)| state.firewall.clone()) {
             Some(reported) => !was_sent_another && reported.digest.as_ref() == Some(digest),
-            // It has not reported yet, or it is from before 0.4.0.
+            // It has not reported yet.
             None => !wanted.policy.filters(),
         }
     }
@@ -116,8 +116,7 @@ impl Firewalls {
                 handle.nodes.refresh_live(std::slice::from_ref(node)).await;
             }
             Err(error) => {
-                let why =
-                    if reports_firewall(handle, node) { error.to_string() } else { OLD_RELEASE.to_owned() };
+                let why = error.to_string();
                 let matters = wanted.policy.filters() || filters(handle, node);
                 let previous = self.record(node, |it| it.failure.replace((why.clone(), Instant::now())));
                 if matters && previous.is_none() {
@@ -203,13 +202,6 @@ impl Firewalls {
         let problems = Vec::from_iter(problems.await.into_iter().flatten());
         if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
     }
-}
-
-const OLD_RELEASE: &str = "it has reported no firewall, which needs Muster 0.4.0";
-
-/// Whether a node has a firewall, or might have one because it has not reported yet.
-fn reports_firewall(handle: &ClusterHandle, node: &NodeName) -> bool {
-    handle.nodes.state(node).is_none_or(|(state, _)| state.firewall.is_some())
 }
 
 /// Whether a node's last report has a filtered guest.

@@ -66,8 +66,7 @@ pub(super) async fn query(
     let mut access = remote.access();
     unlock(term, &mut access).map_err(|why| unreadable(remote, &why))?;
     let request = offsite::write_query(*access, selection, record);
-    let needs_lineage = remote.state.claim.is_some();
-    let asked = async { term.handle.nodes.node(node)?.query_remote(request, needs_lineage).await };
+    let asked = async { term.handle.nodes.node(node)?.query_remote(request).await };
     asked.await.map_err(|error| unreadable(remote, &format!("{node}: {error}")))
 }
 

@@ -33,9 +33,6 @@ pub(crate) async fn check_scripts(handle: &ClusterHandle, nodes: &[NodeName]) ->
         let listed = async { handle.nodes.node(node)?.list_hooks().await }
             .await
             .map_err(|error| format!("{node}: {error}"))?;
-        if let Some(info) = handle.nodes.info(node).filter(|info| info.is_protocol_2()) {
-            return Err(info.needs_upgrade(node, ROLL_DIRECTORY));
-        }
         let has_scripts =
             listed.directories.iter().any(|it| it.name == ROLL_DIRECTORY && !it.scripts.is_empty());
         if has_scripts { Ok(()) } else { Err(no_scripts(node)) }

@@ -36,7 +36,7 @@ async fn next_chunk(
     chunks: &mut Streaming<v1::FileChunk>,
 ) -> Result<Option<v1::FileChunk>, CallError> {
     let chunk = timeout(STEP_LIMIT, chunks.message()).await.map_err(|_| timed_out(STEP_LIMIT))?;
-    chunk.map_err(|status| from.image_error(&status))
+    chunk.map_err(|status| from.inner.shared.error(&status))
 }
 
 /// Copies the file, and returns warnings.

@@ -13,7 +13,7 @@ use muster_proto::{
     v1::{self, node_image_service_client::NodeImageServiceClient},
 };
 use tokio::time::timeout;
-use tonic::{Code, Response, Status, transport::Channel};
+use tonic::{Response, Status, transport::Channel};
 use uuid::Uuid;
 
 pub(crate) use self::{
@@ -27,9 +27,6 @@ use super::{
     limits::words,
     link::Target,
 };
-
-/// The description of this feature in the message that asks for an upgrade.
-pub(crate) const FEATURE: &str = muster_core::calls::Feature::IMAGES;
 
 /// The time that a node gets to delete a file, or to send or take one chunk.
 const STEP_LIMIT: Duration = Duration::from_secs(120);
@@ -46,10 +43,7 @@ fn timed_out(limit: Duration) -> CallError {
 impl NodeClient {
     async fn image_service(&self) -> Result<NodeImageServiceClient<Channel>, CallError> {
         // The node takes calls only after the handshake on the link.
-        let link = self.ready(&mut Attempts::new(false)).await?;
-        if link.info.is_protocol_2() {
-            return Err(CallError::Incompatible(link.info.needs_upgrade(self.name(), FEATURE)));
-        }
+        self.ready(&mut Attempts::new(false)).await?;
         self.own_connection().await.map(NodeImageServiceClient::new)
     }
 
@@ -69,23 +63,13 @@ impl NodeClient {
         channel.map_err(|error| CallError::NotReached(error.to_string()))
     }
 
-    fn image_error(&self, status: &Status) -> CallError {
-        if status.code() == Code::Unimplemented {
-            return CallError::Incompatible(format!(
-                "it does not support {FEATURE}: upgrade {}",
-                self.name()
-            ));
-        }
-        self.inner.shared.error(status)
-    }
-
     async fn image_response<T>(
         &self,
         limit: Duration,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, CallError> {
         let response = timeout(limit, call).await.map_err(|_| timed_out(limit))?;
-        response.map(Response::into_inner).map_err(|status| self.image_error(&status))
+        response.map(Response::into_inner).map_err(|status| self.inner.shared.error(&status))
     }
 
     fn image_request(&self, job: u64, image: &OsImage) -> v1::NodeImageRequest {

@@ -67,7 +67,7 @@ impl ImageSink {
                 Ok(()) = self.parts.send(v1::StoreImageRequest { part: Some(part) }) => return Ok(()),
             };
             let too_early = |_| invalid("it responded before the end of the file");
-            Err(early.map_or_else(|status| self.client.image_error(&status), too_early))
+            Err(early.map_or_else(|status| self.client.inner.shared.error(&status), too_early))
         };
         timeout(STEP_LIMIT, sending).await.map_err(|_| timed_out(STEP_LIMIT))?
     }

@@ -173,37 +173,25 @@ async fn r3_a_node_that_refuses_the_epoch_has_failed_and_is_named() {
 
 #[tokio::test]
 async fn r3_a_node_with_another_protocol_has_failed_and_gets_no_calls() {
-    let folder = tempfile::tempdir().unwrap();
-    let socket = folder.path().join("node.sock");
-    let node = TestNode::new();
-    *node.protocols.lock().unwrap() = Some(v1::ProtocolRange { oldest: 98, newest: 99 });
-    let _serving = node.serve(&socket);
-    let registry = registry(&socket, Limits::default());
-    let report = within(registry.run_hooks(&name("node1"), &pre("17/pre/1"), None)).await;
-    let failure = answered(&report).failure.as_deref().unwrap();
-    assert!(failure.contains("protocol 98") && failure.ends_with("upgrade the master"), "{failure}");
-    let call = NodeCall::DiskRemove { disk: Uuid::nil().into() };
-    let answer = within(registry.execute(&name("node1"), "17/1/1", 17, &call, None)).await;
-    assert!(matches!(answer, CallAnswer::Failed(_)), "{answer:?}");
-    assert!(node.calls().iter().all(|call| call == "hello"), "{:?}", node.calls());
-}
-
-#[tokio::test]
-async fn a_node_of_protocol_2_gets_no_call_that_it_would_misread() {
-    let folder = tempfile::tempdir().unwrap();
-    let socket = folder.path().join("node.sock");
-    // Like release 8560023, it reports no protocols.
-    let node = TestNode::new();
-    let _serving = node.serve(&socket);
-    let registry = registry(&socket, Limits::default());
-    let call = NodeCall::DiskClose {
-        instance: Uuid::nil(),
-        name: muster_core::names::InstanceName::parse("web1").unwrap(),
-        disk: Uuid::nil(),
-    };
-    let answer = within(registry.execute(&name("node1"), "17/1/1", 17, &call, None)).await;
-    assert!(matches!(&answer, CallAnswer::Failed(why) if why.ends_with(": upgrade node1")), "{answer:?}");
-    assert!(node.calls().iter().all(|call| !call.starts_with("execute")), "{:?}", node.calls());
+    for (protocols, found, advice) in [
+        (Some(v1::ProtocolRange { oldest: 98, newest: 99 }), "protocol 98", "upgrade the master"),
+        (Some(v1::ProtocolRange { oldest: 2, newest: 4 }), "protocol 4", "upgrade node1"),
+        (None, "no protocol", "upgrade node1"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("node.sock");
+        let node = TestNode::new();
+        *node.protocols.lock().unwrap() = protocols;
+        let _serving = node.serve(&socket);
+        let registry = registry(&socket, Limits::default());
+        let report = within(registry.run_hooks(&name("node1"), &pre("17/pre/1"), None)).await;
+        let failure = answered(&report).failure.as_deref().unwrap();
+        assert!(failure.contains(found) && failure.ends_with(advice), "{failure}");
+        let call = NodeCall::DiskRemove { disk: Uuid::nil().into() };
+        let answer = within(registry.execute(&name("node1"), "17/1/1", 17, &call, None)).await;
+        assert!(matches!(answer, CallAnswer::Failed(_)), "{answer:?}");
+        assert!(node.calls().iter().all(|call| call == "hello"), "{:?}", node.calls());
+    }
 }
 
 #[tokio::test]

@@ -110,7 +110,7 @@ impl TestNode {
             hangs: Mutex::default(),
             given_up: watch::Sender::new(Vec::new()),
             pushed: watch::Sender::new(v1::NodeState::default()),
-            protocols: Mutex::default(),
+            protocols: Mutex::new(Some(muster_proto::transport::PROTOCOLS)),
             image: Mutex::default(),
             data_bytes: Mutex::default(),
             written: Mutex::default(),

@@ -41,7 +41,6 @@ fn is_accepted(accepted: &AcceptedCertificates, identity: &Identity, number: u8)
 
 fn shown(identity: &Identity, number: u8) -> Certificate {
     Certificate {
-        is_before_raft: false,
         identity: identity.clone(),
         fingerprint: fingerprint(number),
         key: Fingerprint::of(b"key"),

@@ -146,7 +146,7 @@ fn asserted(
     if access.user(name).is_some() {
         return Err(Status::unauthenticated(format!(
             "{name} is a user of the cluster, whose grants this login would ignore: remove {name} from the users \
-             file of this gateway, which must run Muster 0.3.0 or later"
+             file of this gateway"
         )));
     }
     let caller = gateway.passes_on(origin, Caller::new(CallerKind::Password, name));

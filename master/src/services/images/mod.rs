@@ -28,7 +28,7 @@ use crate::{
     leader::{cluster_handle::ClusterHandle, hosts::images::storing_nodes},
     nodes::{
         CallError, NodeClient,
-        images::{FEATURE, ImageSink, UploadChecks},
+        images::{ImageSink, UploadChecks},
     },
 };
 
@@ -80,10 +80,7 @@ async fn receiver(
                     "{node} has an OS definition named {name}: choose another name for the image"
                 )));
             }
-            (Ok((client, _)), _) => match client.info().filter(|info| info.is_protocol_2()) {
-                Some(info) => causes += &format!("; {}", info.needs_upgrade(node, FEATURE)),
-                None => usable.push(client),
-            },
+            (Ok((client, _)), _) => usable.push(client),
             (Err(why), _) => causes += &format!("; {node}: {why}"),
         }
     }

@@ -87,7 +87,7 @@ impl ExportReports {
             }
             let ownerless = own().filter(|it| it.owner.is_none() && !it.is_missing);
             if let Some(text) = described("backups of an unknown owner are never pruned", ownerless) {
-                let remedy = "their manifests cannot be read: upgrade the node, or run gnt-backup verify";
+                let remedy = "their manifests cannot be read: run gnt-backup verify";
                 findings.warning("node", node, VerifyCode::BackupOwner, format!("{text}; {remedy}"));
             }
         }

@@ -1,43 +1,52 @@
-//! Guests to the wire and back, in both protocols.
+//! Guests to the wire and back.
 
 use muster_core::{
-    calls::{CopyEndpoint, MigrationCall, NodeCall, Output},
+    calls::{NodeCall, Output},
     cloud_init::CloudInit,
     names::OsName,
     ops::examples,
-    params::{NicMode, ParamChange, resolve},
+    params::{ParamChange, resolve},
     storage::PoolName,
 };
 use uuid::Uuid;
 
 use super::*;
-use crate::convert::protocol2::{unsupported_call, unsupported_image};
 
 const INSTANCE: Uuid = Uuid::from_u128(7);
 
-/// Returns a guest as a master of protocol 2 sends it.
-fn released(nic: &str) -> v1::Guest {
-    let disk = |name: &str, volume| v1::GuestDisk {
-        name: name.to_owned(),
-        disk_uuid: Uuid::from_u128(volume).to_string(),
+/// Returns a guest with two disks and a NIC.
+fn plain() -> GuestSpec {
+    let disk = |number: u128| v1::GuestDisk {
+        id: Uuid::from_u128(10 + number).to_string(),
+        slot: Some(format!("port:{number}")),
+        pool: "file".to_owned(),
+        disk_uuid: Uuid::from_u128(number).to_string(),
         size_mib: 64,
         ..v1::GuestDisk::default()
     };
-    v1::Guest {
+    let map = |list: &str| muster_core::params::syntax::pairs(list).unwrap().into_iter().collect();
+    let nic = v1::GuestNic {
+        uuid: Uuid::from_u128(20).to_string(),
+        slot: "port:0".to_owned(),
+        mac: "aa:00:00:00:00:01".to_owned(),
+        ip: Some("192.0.2.7".to_owned()),
+        params: map("mode=bridged,link=br0"),
+        ..v1::GuestNic::default()
+    };
+    let wire = v1::Guest {
         instance_uuid: INSTANCE.to_string(),
         name: "web1".to_owned(),
-        memory_mib: 512,
-        vcpus: 2,
-        disks: vec![disk("sda", 1), disk("sdb", 2)],
-        ip: Some("192.0.2.7".to_owned()),
-        mac: "aa:00:00:00:00:01".to_owned(),
         os: "debian".to_owned(),
         hypervisor: "qemu".to_owned(),
-        accel: "tcg".to_owned(),
-        nic: nic.to_owned(),
         generation: 3,
+        ports: 4,
+        be_params: map("maxmem=512,vcpus=2"),
+        hv_params: map("accel=tcg"),
+        disks: vec![disk(1), disk(2)],
+        nics: vec![nic],
         ..v1::Guest::default()
-    }
+    };
+    wire.try_into().unwrap()
 }
 
 fn set<T: ParamSet>(list: &str) -> Overrides<T> {
@@ -46,7 +55,7 @@ fn set<T: ParamSet>(list: &str) -> Overrides<T> {
 
 /// Returns a running guest that uses every field.
 fn complete() -> GuestSpec {
-    let mut spec = GuestSpec::try_from(released("bridge:br0")).unwrap();
+    let mut spec = plain();
     spec.os = OsName::parse("debian+sid").unwrap();
     spec.os_params = set("mirror=a\\,b,fs=xfs");
     spec.once = StartParams { hv: set("nic_type=e1000,kernel_path=/boot/k"), be: set("minmem=64") };
@@ -94,7 +103,8 @@ fn only_calls_carry_the_content_of_a_seed() {
 
 #[test]
 fn the_state_of_a_guest_with_one_disk_is_small() {
-    let mut spec = GuestSpec::try_from(released("user")).unwrap();
+    let mut spec = plain();
+    spec.nics[0].params = resolve(&[&set("mode=user")]);
     spec.disks.truncate(1);
     spec.disks[0].serial = "0".repeat(20);
     assert!(encode_spec(&spec).len() < 330, "{}", encode_spec(&spec).len());
@@ -110,94 +120,19 @@ fn a_call_always_has_the_same_encoding() {
 }
 
 #[test]
-fn a_guest_of_protocol_2_gets_the_identifiers_and_addresses_of_an_upgrade() {
-    let spec = GuestSpec::try_from(released("bridge:br0")).unwrap();
-    let ids: Vec<Uuid> = spec.disks.iter().map(|disk| disk.id).chain([spec.nics[0].id]).collect();
-    assert_eq!(ids, ["sda", "sdb", "nic0"].map(|name| Uuid::new_v5(&INSTANCE, name.as_bytes())));
-    assert_eq!(spec.slots().collect::<Vec<_>>(), [5, 6, 7].map(Slot::Bus));
-    assert_eq!((spec.ports, spec.be.memory_mib(), spec.be.vcpus.0, spec.hv.accel), (4, 512, 2, Accel::Tcg));
-    assert!(spec.disks.iter().all(|disk| disk.serial.is_empty() && disk.volume.pool == PoolName::FILE));
-    assert_eq!((spec.nics[0].params.mode, spec.nics[0].params.link_text()), (NicMode::Bridged, "br0"));
-    assert_eq!(GuestSpec::try_from(released("none")).unwrap().nics, []);
+fn a_call_has_the_fields_that_a_node_of_0_4_0_hashes() {
+    let v1::Guest { memory_mib, vcpus, ip, mac, accel, nic, .. } = plain().into();
+    assert_eq!((memory_mib, vcpus, ip.as_deref()), (512, 2, Some("192.0.2.7")));
+    assert_eq!([mac, accel, nic], ["aa:00:00:00:00:01", "tcg", "bridge:br0"]);
+    assert_eq!(v1::Guest::from(GuestSpec { nics: Vec::new(), ..plain() }).nic, "none");
 }
 
 #[test]
-fn a_released_guest_reaches_a_node_of_protocol_2_as_before() {
-    for nic in ["user", "bridge:br0"] {
-        let mut spec = GuestSpec::try_from(released(nic)).unwrap();
-        // None of this changes the machine.
-        spec.disks[0].serial = "0123".to_owned();
-        spec.hv.set("migration_downtime", "30");
-        spec.be.set("auto_balance", "False");
-        assert_eq!(unsupported_call(&start(spec)), None);
-    }
-    assert_eq!(unsupported_call(&start(released("none").try_into().unwrap())), None);
-}
-
-#[test]
-fn what_protocol_2_cannot_express_is_named() {
-    let check = |change: fn(&mut GuestSpec), expected: &str| {
-        let mut spec = GuestSpec::try_from(released("bridge:br0")).unwrap();
-        change(&mut spec);
-        assert_eq!(unsupported_call(&start(spec)), Some(format!("the {expected} of web1")));
-    };
-    check(|spec| spec.hv.set("nic_type", "e1000"), "parameter hv/nic_type=e1000");
-    check(|spec| spec.nics[0].params.set("vlan", "7"), "parameter nic.vlan/0=.7");
-    check(|spec| spec.os = OsName::parse("debian+sid").unwrap(), "OS variant sid");
-    check(|spec| spec.nics[0].params.mode = NicMode::Routed, "disks and NICs");
-    check(|spec| spec.nics[0].slot = Slot::Port(0), "disks and NICs");
-    check(|spec| spec.nics.push(spec.nics[0].clone()), "disks and NICs");
-    check(|spec| spec.disks.truncate(1), "disks and NICs");
-    check(|spec| spec.disks[0].id = Uuid::max(), "disks and NICs");
-    let GuestSpec { name, uuid: instance, .. } = complete();
-    assert!(
-        unsupported_call(&NodeCall::DiskClose { instance, name: name.clone(), disk: instance }).is_some()
-    );
-    assert!(
-        unsupported_call(&NodeCall::Migration(MigrationCall::Machine {
-            instance,
-            name,
-            standby: None,
-            bandwidth_mib_s: 0
-        }))
-        .is_some()
-    );
-    let image =
-        |name: &str| unsupported_image(&CopyEndpoint::Export { export: instance, name: name.to_owned() });
-    assert_eq!((image("sdb.raw").is_some(), image("sdc.raw").is_some()), (false, true));
-}
-
-#[test]
-fn a_master_of_protocol_2_learns_the_running_machine() {
-    let wire = v1::Output::from(Output { running: Some(Box::new(complete())), ..Output::default() });
-    let machine =
-        v1::Machine { memory_mib: 128, vcpus: 1, accel: "kvm".to_owned(), nic: "bridge:br0".to_owned() };
-    assert_eq!(wire.machines, [(INSTANCE.to_string(), machine)].into());
-}
-
-#[test]
-fn a_journaled_answer_of_protocol_2_is_readable() {
+fn a_journaled_answer_with_machines_is_readable() {
     let machine = r#"{"memory_mib":96,"vcpus":1,"accel":"tcg","nic":{"bridge":"br0"}}"#;
     let rest = r#""path":null,"node":null,"fingerprint":null,"result":{},"ports":{},"mirrors":{},"same":[]"#;
     let answer = format!(r#"{{{rest},"machines":{{"{INSTANCE}":{machine}}},"warnings":[]}}"#);
     assert_eq!(serde_json::from_str::<Output>(&answer).unwrap(), Output::default());
-}
-
-#[test]
-fn a_master_of_protocol_2_names_a_pool_by_its_template() {
-    for (template, expected) in [("mirror", PoolName::FILE), ("sharedfile", PoolName::SHARED_FILE)] {
-        let create = v1::DiskCreate {
-            details: None,
-            disk_uuid: INSTANCE.to_string(),
-            size_mib: 1,
-            disk_template: template.to_owned(),
-        };
-        let call = NodeCall::try_from(v1::NodeCall { call: Some(v1::node_call::Call::DiskCreate(create)) });
-        assert_eq!(
-            call,
-            Ok(NodeCall::DiskCreate { disk: INSTANCE, size_mib: 1, pool: expected, info: None })
-        );
-    }
 }
 
 #[test]

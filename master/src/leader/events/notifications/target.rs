@@ -14,7 +14,6 @@ use muster_core::{
     duration::parse_ms,
     model::Cluster,
     names::{NodeName, ProjectName},
-    ops::NeededRelease,
     text::visible_line,
 };
 use muster_outbound::Trust;
@@ -248,13 +247,6 @@ impl Target {
     pub(super) fn trust(&self) -> Result<Trust, String> {
         let Some(pem) = self.get("ca") else { return Ok(Trust::system()) };
         Trust::from_pem(pem).ok_or_else(|| "invalid ca: expected certificates in PEM format".to_owned())
-    }
-
-    /// Names the release that a master needs to serve it, if that is a later one than the first with targets.
-    pub(crate) fn needs_release(&self) -> Option<NeededRelease> {
-        let is_unsigned = self.kind == Kind::Webhook && self.get("secret").is_none();
-        let is_new = ["format", "headers", "helo", "repeat"].iter().any(|name| self.get(name).is_some());
-        (is_unsigned || is_new).then_some(NeededRelease::TARGET_SETTINGS)
     }
 
     /// Returns the rights of a user who sees what this target gets.

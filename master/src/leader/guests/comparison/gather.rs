@@ -137,7 +137,7 @@ impl Report {
         }
     }
 
-    /// Infers the labels that a node of an earlier release has not written, from its guests and replica servers.
+    /// Infers the labels that volumes from before 0.3.0 lack, from the node's guests and replica servers.
     fn infer_labels(&mut self) {
         for volume in self.state.served_copies.iter().filter_map(|it| it.parse().ok()) {
             let label = self.labels.entry(volume).or_default();

@@ -66,13 +66,8 @@ async fn list(
     state: &v1::NodeState,
     volumes: Vec<VolumeRef>,
 ) -> Result<Listing, String> {
-    let is_outdated = handle.nodes.info(node).is_some_and(|it| it.is_protocol_2());
-    if volumes.iter().all(|it| it.is_in_storage_dir()) && (state.problems.is_empty() || is_outdated) {
+    if volumes.iter().all(|it| it.is_in_storage_dir()) && state.problems.is_empty() {
         return Ok(state.disks.iter().map(|it| (format!("{}.raw", it.uuid), Some(it.size_mib))).collect());
-    }
-    if is_outdated {
-        // It cannot list the shared directory, and has no way to replace a disk there.
-        return Ok(volumes.iter().map(|it| (it.id().to_string(), None)).collect());
     }
     let pool = cluster.pools.get(&volumes[0].pool).ok_or("the configuration lacks it, so add it again")?;
     let list = pool.kind.lists;

@@ -14,7 +14,7 @@ use muster_proto::{
 use super::findings::{Findings, listed};
 use crate::{
     leader::state::LeaderState,
-    nodes::certificates::{DAY_MS, Lapse, lacks_data_certificate, lapse, node_dates},
+    nodes::certificates::{DAY_MS, Lapse, lacks_data_certificate, lapse},
     pki::ca::may_have_data_certificate,
 };
 
@@ -66,7 +66,7 @@ pub(super) fn key_findings(term: &LeaderState, cluster: &Cluster, findings: &mut
 
 pub(super) fn certificate_findings(node: &Node, state: &v1::NodeState, now_ms: u64, findings: &mut Findings) {
     let remedy = format!("run gnt-cluster renew-certs {}", node.name);
-    for (what, dates) in [("certificate", node_dates(state)), ("data certificate", state.data_certificate)] {
+    for (what, dates) in [("certificate", state.certificate), ("data certificate", state.data_certificate)] {
         let Some(dates) = dates else { continue };
         // What only one clock finds is that clock's fault, which ENODETIME reports.
         if lapse(dates, state.now_ms).is_some()

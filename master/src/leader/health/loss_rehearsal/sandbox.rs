@@ -16,9 +16,6 @@ use muster_proto::{
 
 use crate::leader::cluster_handle::ClusterHandle;
 
-/// The first node protocol in which a rehearsal reports the scripts' answers.
-const ANSWERS_PROTOCOL: u32 = 5;
-
 pub(super) struct Sandboxes<'a> {
     pub(super) handle: &'a ClusterHandle,
     pub(super) user: String,
@@ -120,9 +117,6 @@ impl Sandboxes<'_> {
         });
         if cases.is_empty() {
             return Ok(Vec::new());
-        }
-        if self.handle.nodes.info(node).is_some_and(|info| info.protocol < ANSWERS_PROTOCOL) {
-            return Err("it runs an older version of Muster".to_owned());
         }
         let begin = v1::RehearseBegin {
             user: self.user.clone(),

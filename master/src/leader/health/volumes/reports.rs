@@ -101,10 +101,7 @@ impl<'a> PoolReports<'a> {
                     .host(node)
                     .is_some_and(|it| it.pools.get(&pool.name).is_none_or(|it| it.problem.is_none())),
             };
-            let is_current = |node: &&NodeName| nodes.info(node).is_some_and(|info| !info.is_protocol_2());
-            let asked = Vec::from_iter(
-                cluster.nodes_of(pool).filter(|node| reached.contains(*node)).filter(is_current),
-            );
+            let asked = Vec::from_iter(cluster.nodes_of(pool).filter(|node| reached.contains(*node)));
             // One listing of a shared pool is enough.
             let lister = asked
                 .iter()

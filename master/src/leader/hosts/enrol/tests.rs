@@ -123,7 +123,6 @@ impl World {
 
     fn accepted(&self, signed: &SignedHost) -> bool {
         let certificate = Certificate {
-            is_before_raft: false,
             identity: Identity::node(self.cluster, signed.node),
             fingerprint: signed.fingerprint,
             key: Fingerprint::of(b"key"),

@@ -125,7 +125,7 @@ pub(super) async fn check_firewalls(
     patience: Patience,
 ) -> Result<(), Status> {
     let lacking = |state: &v1::NodeState, mode| match &state.firewall {
-        None => Some(format!("it runs Muster {}: upgrade it first", state.version)),
+        None => Some("it has reported no firewall".to_owned()),
         Some(firewall) if mode == NicMode::Bridged => firewall.lacks_bridged.clone(),
         Some(firewall) => firewall.lacks_routed.clone(),
     };

@@ -11,7 +11,6 @@ mod import;
 mod inquiry;
 mod os;
 mod placement;
-mod protocol;
 mod restarts;
 mod run;
 mod site;
@@ -19,7 +18,6 @@ mod storage;
 mod stray_guest;
 mod subject;
 
-pub(crate) use self::protocol::check_candidates;
 pub(crate) use self::{
     run::{admit, admit_queued},
     subject::{effects, repair},

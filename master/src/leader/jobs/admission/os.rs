@@ -16,7 +16,7 @@ use muster_proto::{transport::unmet, v1};
 use tokio::time::timeout;
 use tonic::Status;
 
-use super::{protocol::outdated, subject::Subject};
+use super::subject::Subject;
 use crate::leader::cluster_handle::ClusterHandle;
 
 /// A node is asked for its OS definitions no longer than this: the job will say what is wrong with it.
@@ -91,18 +91,8 @@ async fn check_on(
     }
     let Ok(client) = handle.nodes.node(node) else { return Ok(()) };
     let Ok(Ok(listed)) = timeout(OSES_LIMIT, client.list_oses()).await else { return Ok(()) };
-    match outdated(handle, node).filter(|_| used.needs_lists()) {
-        Some(info) => Err(Refusal::node_unavailable(info.needs_upgrade(node, "OS variants and parameters"))
-            .about("node", node)),
-        None => check_listed(
-            used,
-            node,
-            &listed.oses,
-            &Vec::from_iter(
-                cluster.images.values().filter(|it| it.project.is_none()).map(|it| it.name.as_str()),
-            ),
-        ),
-    }
+    let images = cluster.images.values().filter(|image| image.project.is_none());
+    check_listed(used, node, &listed.oses, &Vec::from_iter(images.map(|image| image.name.as_str())))
 }
 
 /// Refuses an OS that the node lacks, and a variant or a parameter that its definition does not list.
@@ -114,7 +104,7 @@ pub(super) async fn check(handle: &ClusterHandle, subject: &Subject<'_>) -> Resu
         OsNodes::Chosen => Vec::new(),
         OsNodes::All => {
             let usable = cluster.nodes.values().filter(|node| !node.offline && !node.hooks_only);
-            usable.map(|node| &node.name).filter(|node| outdated(handle, node).is_none()).collect()
+            usable.map(|node| &node.name).collect()
         }
     };
     let checked = join_all(nodes.iter().map(|node| check_on(handle, cluster, node, &used))).await;

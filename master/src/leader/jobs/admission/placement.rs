@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use muster_core::{model::Node, names::NodeName};
 use tonic::Status;
 
-use super::{os, protocol::outdated, subject::Subject};
+use super::{os, subject::Subject};
 use crate::leader::{jobs::allocator, state::LeaderState};
 
 /// Returns the nodes that placement must not choose, with the reasons.
@@ -33,11 +33,5 @@ pub(super) async fn unfit_nodes(
         subject.patience.fresh_states(handle, &unmeasured).await;
     }
     let nodes: Vec<&NodeName> = usable().filter(|node| !node.drained).map(|node| &node.name).collect();
-    let mut unfit_nodes = os::unfit_nodes(handle, subject, &nodes).await?;
-    // During an upgrade, instances go to the nodes that are done, if there are enough.
-    let (old, new): (Vec<&NodeName>, Vec<&NodeName>) =
-        nodes.iter().partition(|node| outdated(handle, node).is_some());
-    let old = old.into_iter().filter(|_| new.len() >= 2);
-    unfit_nodes.extend(old.map(|node| (node.clone(), "runs an older version of Muster".to_owned())));
-    Ok(unfit_nodes)
+    os::unfit_nodes(handle, subject, &nodes).await
 }

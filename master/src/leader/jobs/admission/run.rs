@@ -10,9 +10,7 @@ use muster_core::{
 use muster_proto::transport::{refusal_of, refusal_status};
 use tonic::Status;
 
-use super::{
-    Patience, hosts, inquiry, os, placement, protocol, restarts, storage, stray_guest, subject::Subject,
-};
+use super::{Patience, hosts, inquiry, os, placement, restarts, storage, stray_guest, subject::Subject};
 use crate::leader::state::LeaderState;
 
 /// The children of a job that are checked at once. Each may call every node.
@@ -26,9 +24,6 @@ pub(crate) async fn admit(
 ) -> Result<AdmissionFacts, Status> {
     let handle = &term.handle;
     let Some(cluster) = handle.view.cluster() else { return Ok(AdmissionFacts::default()) };
-    if let Some(needed) = op.properties().needs_release {
-        protocol::check_candidates(handle, &cluster, needed).await?;
-    }
     inquiry::complete(term, &cluster, op).await?;
     let (cluster, known) = (handle.cluster()?, term.hosts());
     let subject = Subject::new(term, &cluster, &known, op, patience);
@@ -45,8 +40,6 @@ pub(crate) async fn admit(
     stray_guest::check(handle, &subject).await?;
     hosts::check_shared_dir(handle, &cluster, &plans, patience).await?;
     hosts::check_firewalls(handle, &cluster, &plans, patience).await?;
-    protocol::check(handle, &cluster, &plans, patience).await?;
-    protocol::check_parameters(handle, &cluster, &plans, patience).await?;
     restarts::check(handle, &subject).await?;
     let mut findings = gather(term, &subject).await?;
     for some in children.chunks(CHILDREN_AT_ONCE) {

@@ -116,7 +116,11 @@ impl Service<http::Request<Body>> for Endless {
         let body = if method == "Hello" {
             let mut trailers = http::HeaderMap::new();
             trailers.insert("grpc-status", http::HeaderValue::from_static("0"));
-            let greeting = v1::HelloResponse { version: "0.1.0".to_owned(), ..v1::HelloResponse::default() };
+            let greeting = v1::HelloResponse {
+                version: env!("CARGO_PKG_VERSION").to_owned(),
+                protocols: Some(muster_proto::transport::PROTOCOLS),
+                ..v1::HelloResponse::default()
+            };
             let frames = [Frame::data(framed(&greeting.encode_to_vec())), Frame::trailers(trailers)];
             Body::new(StreamBody::new(stream::iter(frames).map(Ok::<_, Status>)))
         } else {
