@@ -1,6 +1,7 @@
 //! The clients: each submits operations of its own choice on a small set of instances, repeats a submission under the same request id
 //! until it is answered, and remembers the answers.
 
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -101,12 +102,13 @@ fn choose(socket: &Path, random: &mut Random) -> Op {
         42..44 => {
             Op::DiskGrow(v1::DiskGrow { instance, disk: "sda".to_owned(), by_mib: 1, ..Default::default() })
         }
-        44..56 => Op::InstanceModify(v1::InstanceModify {
-            instance,
-            memory_mib: Some(random.range(64, 512)),
-            vcpus: random.permille(500).then(|| u32::try_from(random.range(1, 8)).unwrap()),
-            ..v1::InstanceModify::default()
-        }),
+        44..56 => {
+            let mut be_params = HashMap::from([("maxmem".to_owned(), random.range(64, 512).to_string())]);
+            if random.permille(500) {
+                be_params.insert("vcpus".to_owned(), random.range(1, 8).to_string());
+            }
+            Op::InstanceModify(v1::InstanceModify { instance, be_params, ..v1::InstanceModify::default() })
+        }
         56..66 => Op::InstanceFailover(v1::InstanceFailover {
             instance,
             ignore_consistency: true,
@@ -152,16 +154,23 @@ fn choose(socket: &Path, random: &mut Random) -> Op {
 fn add(random: &mut Random, name: String) -> v1::InstanceAdd {
     let first = random.index(NODES.len());
     let template = *random.pick(&["mirror", "mirror", "mirror", "file", "diskless"]);
-    let with_disks = template != "diskless";
+    let disk = |name: &str, size: &str| v1::DeviceSettings {
+        values: [("name".to_owned(), name.to_owned()), ("size".to_owned(), size.to_owned())].into(),
+    };
+    let mut disks = Vec::new();
+    if template != "diskless" {
+        disks.push(disk("sda", "2"));
+        if random.permille(300) {
+            disks.push(disk("sdb", "1"));
+        }
+    }
     v1::InstanceAdd {
         name,
         primary: NODES[first].to_owned(),
         secondary: (template == "mirror").then(|| NODES[(first + 1) % NODES.len()].to_owned()),
         disk_template: template.to_owned(),
-        disk_size_mib: if with_disks { 2 } else { 0 },
-        swap_size_mib: if with_disks && random.permille(300) { 1 } else { 0 },
-        memory_mib: 64,
-        vcpus: 1,
+        disks,
+        be_params: [("maxmem".to_owned(), "64".to_owned()), ("vcpus".to_owned(), "1".to_owned())].into(),
         os: "none".to_owned(),
         no_start: random.permille(300),
         ..Default::default()

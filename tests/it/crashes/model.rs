@@ -103,7 +103,7 @@ fn remove_own_export(config: &mut Config, instance: &String, node: &String) -> O
 fn apply(config: &mut Config, op: &Op) -> Option<()> {
     match op {
         Op::InstanceAdd(add) => {
-            let fresh = config.instances.insert(add.name.clone(), added(add)).is_none();
+            let fresh = config.instances.insert(add.name.clone(), added(add)?).is_none();
             fresh.then_some(())
         }
         Op::InstanceRemove(remove) => {
@@ -148,8 +148,10 @@ fn apply(config: &mut Config, op: &Op) -> Option<()> {
         }
         Op::InstanceModify(modify) => {
             let instance = config.instances.get_mut(&modify.instance)?;
-            instance.memory_mib = modify.memory_mib.unwrap_or(instance.memory_mib);
-            instance.vcpus = modify.vcpus.unwrap_or(instance.vcpus);
+            instance.memory_mib = modify.be_params.get("maxmem")?.parse().ok()?;
+            if let Some(vcpus) = modify.be_params.get("vcpus") {
+                instance.vcpus = vcpus.parse().ok()?;
+            }
             Some(())
         }
         Op::InstanceReboot(reboot) => config.instances.get(&reboot.instance)?.up.then_some(()),
@@ -198,19 +200,17 @@ fn apply(config: &mut Config, op: &Op) -> Option<()> {
     }
 }
 
-fn added(add: &v1::InstanceAdd) -> Instance {
-    let sizes = [("sda", add.disk_size_mib), ("sdb", add.swap_size_mib)];
-    let disks = sizes.into_iter().filter(|(_, size_mib)| *size_mib > 0);
+fn added(add: &v1::InstanceAdd) -> Option<Instance> {
     let copies = usize::from(add.secondary.is_some());
-    Instance {
+    Some(Instance {
         primary: add.primary.clone(),
         secondary: add.secondary.clone(),
         template: add.disk_template.clone(),
-        memory_mib: add.memory_mib,
-        vcpus: add.vcpus,
+        memory_mib: add.be_params.get("maxmem")?.parse().ok()?,
+        vcpus: add.be_params.get("vcpus")?.parse().ok()?,
         up: !add.no_start,
-        copies: disks.map(|(name, _)| (name.to_owned(), copies)).collect(),
-    }
+        copies: add.disks.iter().map(|disk| (disk.values["name"].clone(), copies)).collect(),
+    })
 }
 
 /// The nodes change places; of two copies one becomes the disk, and the other goes. An instance without disks goes to the

@@ -16,7 +16,7 @@ use muster_core::{
 use super::super::message::{read_list, write_list};
 use super::{
     Field, Message, WireError, fields,
-    short_forms::{merge, single, take, take_nic},
+    short_forms::{merge, single},
 };
 use crate::{
     convert::{
@@ -169,16 +169,6 @@ fn read_defaults(
     })
 }
 
-/// Writes the fields `defaults`, `accel` and `nic`.
-fn write_defaults(
-    mut change: DefaultsChange,
-) -> (Option<v1::DefaultsChange>, Option<String>, Option<String>) {
-    let nic = take_nic(&mut change.nic);
-    let mut long = change.write();
-    let accel = long.as_mut().and_then(|long| take(&mut long.hv_params, "accel"));
-    (long.filter(|long| *long != v1::DefaultsChange::default()), accel, nic)
-}
-
 impl Message for ClusterModify {
     type Wire = v1::ClusterModify;
     fn read(wire: v1::ClusterModify) -> Result<Self, WireError> {
@@ -246,13 +236,12 @@ impl Message for ClusterModify {
             version: op.hooks_version.map(version_to_wire),
             ..policy.into()
         };
-        let (defaults, accel, nic) = write_defaults(op.defaults);
         v1::ClusterModify {
             hooks: Some(hooks),
             on_error_default: op.on_error == Some(OnErrorChange::Default),
-            defaults,
-            accel,
-            nic,
+            defaults: op.defaults.write(),
+            accel: None,
+            nic: None,
             ganeti_compat: op.ganeti_compat,
             fence_command: op.fence_command,
             resume_limit_ms: op.resume_limit_ms,

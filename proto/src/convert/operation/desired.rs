@@ -19,7 +19,7 @@ use muster_core::{
 
 use super::{
     Field, Message, WireError, fields,
-    short_forms::{merge, read_devices, single, take, write_devices},
+    short_forms::{merge, read_devices, single, write_devices},
 };
 use crate::{
     convert::message::{read_list, write_list},
@@ -172,6 +172,11 @@ fn write_disks(disks: &[DiskSettings]) -> v1::DeviceList {
 
 pub fn instance_description(name: &InstanceName, described: InstanceDescription) -> v1::InstanceDescription {
     let mut be_params = described.be.write();
+    // The field cannot say that the value is reset.
+    let vcpus = be_params.get("vcpus").and_then(|count| count.parse().ok());
+    if vcpus.is_some() {
+        be_params.remove("vcpus");
+    }
     v1::InstanceDescription {
         name: name.to_string(),
         project: described.project.write(),
@@ -179,7 +184,7 @@ pub fn instance_description(name: &InstanceName, described: InstanceDescription)
         disk_template: described.template.write(),
         node: described.node.write(),
         memory: be_params.remove("maxmem").map(|text| text.parse().map_or(text, exact_size)),
-        vcpus: take(&mut be_params, "vcpus"),
+        vcpus,
         protected: be_params.remove("protected").map(|text| text == "True"),
         running: described.running,
         disks: described.disks.as_deref().map(write_disks),

@@ -17,9 +17,7 @@ use muster_core::{
 
 use super::{
     Field, Message, WireError, fields,
-    short_forms::{
-        merge, read_changes, read_devices, refuse_overlap, single, take, write_changes, write_devices,
-    },
+    short_forms::{merge, read_changes, read_devices, refuse_overlap, single, write_changes, write_devices},
 };
 use crate::v1;
 
@@ -42,13 +40,6 @@ fn short_size(field: &'static str, mib: u64) -> Result<Option<u64>, WireError> {
     Ok(Some(mib).filter(|mib| *mib > 0))
 }
 
-/// Returns the sizes of `sda` and `sdb` if they describe the disks completely.
-fn short_sizes(disks: &[DiskSettings]) -> Option<(u64, u64)> {
-    let size = |index: usize| disks.get(index)?.size_mib.filter(|mib| *mib > 0);
-    let is_short = DiskSettings::from_short_form(size(0), size(1)) == disks;
-    is_short.then(|| (size(0).unwrap_or(0), size(1).unwrap_or(0)))
-}
-
 /// Returns the settings that the fields `ip` and `network` give NIC 0, and the name of a field that is set.
 fn short_nic(
     ip: Option<IpChange>,
@@ -57,11 +48,6 @@ fn short_nic(
     let field = if ip.is_some() { "ip" } else { "network" };
     let settings = NicSettings { ip, network, ..NicSettings::default() };
     (field, Some(settings).filter(|settings| *settings != NicSettings::default()))
-}
-
-/// Whether the fields `ip` and `network` can express the settings.
-fn is_short(nic: &NicSettings) -> bool {
-    short_nic(nic.ip, nic.network.clone()).1.as_ref() == Some(nic)
 }
 
 fn clone_source(wire: v1::CloneSource, keeps_storage: bool) -> Result<CloneSource, WireError> {
@@ -144,13 +130,6 @@ impl Message for InstanceAdd {
     }
     fn write(self) -> v1::InstanceAdd {
         let op = self;
-        let mut be_params = op.be.write();
-        let sizes = short_sizes(&op.disks);
-        let (disk_size_mib, swap_size_mib) = sizes.unwrap_or_default();
-        // In a creation, the short forms cannot say `none`.
-        let clears =
-            |nic: &NicSettings| nic.ip == Some(IpChange::Clear) || nic.network == Some(Change::Clear);
-        let nic = op.nics.first().filter(|nic| op.nics.len() == 1 && is_short(nic) && !clears(nic));
         let keeps_storage = op.clone_of.as_ref().is_some_and(|it| it.keeps_storage);
         v1::InstanceAdd {
             name: op.name.write(),
@@ -161,18 +140,18 @@ impl Message for InstanceAdd {
             pool: op.pool.write(),
             project: op.project.write(),
             notes: op.notes.as_str().to_owned(),
-            disk_size_mib,
-            swap_size_mib,
-            disks: if sizes.is_some() { Vec::new() } else { write_devices(&op.disks) },
-            ip: nic.and_then(|nic| nic.ip).write(),
-            network: nic.and_then(|nic| nic.network.clone()).write(),
-            nics: if nic.is_some() { Vec::new() } else { write_devices(&op.nics) },
+            disk_size_mib: 0,
+            swap_size_mib: 0,
+            disks: write_devices(&op.disks),
+            ip: None,
+            network: None,
+            nics: write_devices(&op.nics),
             no_nics: op.no_nics,
             os: op.os.write().unwrap_or_default(),
             hv_params: op.hv.write(),
-            memory_mib: take(&mut be_params, "maxmem").unwrap_or(0),
-            vcpus: take(&mut be_params, "vcpus").unwrap_or(0),
-            be_params,
+            memory_mib: 0,
+            vcpus: 0,
+            be_params: op.be.write(),
             os_params: op.os_params.write(),
             os_params_private: op.os_params_private.write(),
             os_params_secret: op.os_params_secret.write(),
@@ -285,19 +264,17 @@ impl Message for InstanceModify {
     }
     fn write(self) -> v1::InstanceModify {
         let op = self;
-        let mut be_params = op.be.write();
-        let nic = op.nics.first().and_then(of_first_nic).filter(|nic| op.nics.len() == 1 && is_short(nic));
         v1::InstanceModify {
             instance: op.instance.write(),
             disks: write_changes(&op.disks),
-            ip: nic.and_then(|nic| nic.ip).write(),
-            network: nic.and_then(|nic| nic.network.clone()).write(),
-            nics: if nic.is_some() { Vec::new() } else { write_changes(&op.nics) },
+            ip: None,
+            network: None,
+            nics: write_changes(&op.nics),
             os: op.os.write(),
             hv_params: op.hv.write(),
-            memory_mib: take(&mut be_params, "maxmem"),
-            vcpus: take(&mut be_params, "vcpus"),
-            be_params,
+            memory_mib: None,
+            vcpus: None,
+            be_params: op.be.write(),
             os_params: op.os_params.write(),
             os_params_private: op.os_params_private.write(),
             cloud_init: op.cloud_init.write(),

@@ -12,7 +12,6 @@ use super::{
     tests::{add, check, local},
     *,
 };
-use crate::convert::protocol2::new_fields;
 
 fn map(list: &str) -> HashMap<String, String> {
     syntax::pairs(list).unwrap().into_iter().collect()
@@ -34,16 +33,15 @@ fn read(wire: Wire) -> Op {
     operation_from_wire(v1::Operation { operation: Some(wire) }, &local()).unwrap()
 }
 
-/// Checks that a request of release 0.1.0 means the same as `long`, and is written as it came.
+/// Checks that a request with short forms means the same as `long`, and keeps its meaning when it is written.
 fn check_short(short: Wire, long: Wire) {
-    let op = read(short.clone());
+    let op = read(short);
     assert_eq!(op, read(long));
-    let written = v1::Operation::from(op);
-    assert_eq!((new_fields(&written), written.operation), (Vec::new(), Some(short)));
+    assert_eq!(operation_from_wire(op.clone().into(), &local()), Ok(op));
 }
 
 #[test]
-fn released_fields_are_short_forms_and_are_written_again() {
+fn short_forms_mean_the_same_as_long_forms() {
     let (ip, network) = (Some("pool".to_owned()), Some("lan".to_owned()));
     let short = v1::InstanceAdd {
         disk_size_mib: 64,
@@ -84,36 +82,26 @@ fn released_fields_are_short_forms_and_are_written_again() {
 }
 
 #[test]
-fn values_without_a_short_form_use_the_new_fields() {
+fn values_without_a_short_form_survive_the_wire() {
     fn indexed<S: DeviceSettings>(texts: &[&str]) -> Vec<S> {
         parse_indexed(texts).unwrap()
     }
-    let check = |op: Op, expected: &[&str]| {
-        let wire = v1::Operation::from(op.clone());
-        assert_eq!(new_fields(&wire), expected);
-        assert_eq!(operation_from_wire(wire, &local()), Ok(op));
-    };
+    let check = |op: Op| assert_eq!(operation_from_wire(op.clone().into(), &local()), Ok(op));
     let Op::InstanceAdd(add) = read(Wire::InstanceAdd(add())) else { panic!("not a creation") };
-    check(ops::InstanceAdd { disks: indexed(&["0:size=64"]), ..add.clone() }.into(), &["disks"]);
-    check(
-        ops::InstanceAdd { be: ParamChange::parse("memory=1G").unwrap(), ..add.clone() }.into(),
-        &["be_params"],
-    );
+    check(ops::InstanceAdd { disks: indexed(&["0:size=64"]), ..add.clone() }.into());
+    check(ops::InstanceAdd { be: ParamChange::parse("memory=1G").unwrap(), ..add.clone() }.into());
     for nics in [&["0"][..], &["0:ip=none"], &["0:ip=pool,link=br0"], &["0:ip=192.0.2.1", "1"]] {
-        check(ops::InstanceAdd { nics: indexed(nics), ..add.clone() }.into(), &["nics"]);
+        check(ops::InstanceAdd { nics: indexed(nics), ..add.clone() }.into());
     }
     let modify = ops::InstanceModify::new(add.name);
-    check(
-        ops::InstanceModify { be: ParamChange::parse("-vcpus").unwrap(), ..modify.clone() }.into(),
-        &["be_params"],
-    );
+    check(ops::InstanceModify { be: ParamChange::parse("-vcpus").unwrap(), ..modify.clone() }.into());
     for changes in [&["1:ip=none"][..], &["0:mac=generate"], &["remove"], &["0:ip=none", "add"]] {
         let nics = changes.iter().map(|text| DeviceChange::parse(text).unwrap()).collect();
-        check(ops::InstanceModify { nics, ..modify.clone() }.into(), &["nics"]);
+        check(ops::InstanceModify { nics, ..modify.clone() }.into());
     }
     let defaults =
         ops::DefaultsChange { nic: ParamChange::parse("mode=user").unwrap(), ..Default::default() };
-    check(ops::ClusterModify { defaults, ..Default::default() }.into(), &["defaults"]);
+    check(ops::ClusterModify { defaults, ..Default::default() }.into());
 }
 
 #[test]

@@ -1,12 +1,12 @@
-//! Fields of earlier releases that are short for a parameter or a device setting. They are read together with the long
-//! form, and written wherever they can express the value, so that a master of such a release understands the request.
+//! Fields of a request that are short for a parameter or a device setting. They are read together with the long form, which
+//! is the only one that is written.
 
 use std::collections::HashMap;
 
 use muster_core::{
     devices::{DeviceChange, DeviceRef, DeviceSettings},
     ops::DefaultsChange,
-    params::{NicParams, ParamChange, ParamError, ParamSet, RESET},
+    params::{ParamChange, ParamError, ParamSet},
 };
 
 use super::super::{cloud_init::read_keys, message::write_list};
@@ -38,24 +38,6 @@ pub(super) fn single<T: ParamSet>(
 ) -> Result<(&'static str, ParamChange<T>), WireError> {
     let change = ParamChange::from_pairs(value.map(|value| (name, value.to_string())));
     Ok((field, fields::params(field, change)?))
-}
-
-/// Moves a parameter out of its map, unless the change removes it, which no short form can say.
-pub(super) fn take<V: std::str::FromStr>(map: &mut HashMap<String, String>, name: &str) -> Option<V> {
-    let value = map.get(name).filter(|value| *value != RESET)?.parse().ok()?;
-    map.remove(name);
-    Some(value)
-}
-
-/// Moves the NIC parameters out of a change if `gnt-cluster modify --nic` can express them all.
-pub(super) fn take_nic(change: &mut ParamChange<NicParams>) -> Option<String> {
-    let text = match change.get("mode")? {
-        "bridged" => format!("bridge:{}", change.get("link")?),
-        mode => mode.to_owned(),
-    };
-    ParamChange::from_short_form(&text).filter(|short| short == change)?;
-    *change = ParamChange::default();
-    Some(text)
 }
 
 impl Field for DefaultsChange {
