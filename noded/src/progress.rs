@@ -1,6 +1,6 @@
 //! Progress reports of long calls: a text, a percentage and, for a copy, its byte counts.
 //!
-//! The master estimates the rate and the time left from the counts. The rate in the text is for masters of release 0.1.0.
+//! The master estimates the rate and the time left from the counts.
 
 use std::{
     ops::Range,
@@ -19,7 +19,7 @@ use crate::{
 /// The progress of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
-    /// In a few words, with the rate where something is copied.
+    /// In a few words.
     pub text: String,
     /// From 0 to 100.
     pub percent: Option<u32>,
@@ -49,11 +49,10 @@ impl<'a> Task<'a> {
 const MIB: u64 = 1024 * 1024;
 
 impl Progress {
-    /// Reports a copy, with a text such as `12 of 64 MiB, 30 MiB/s`.
-    pub(crate) fn of_copy(copy: v1::CopyProgress, bytes_per_second: u64) -> Self {
+    /// Reports a copy, with a text such as `12 of 64 MiB`.
+    pub(crate) fn of_copy(copy: v1::CopyProgress) -> Self {
         let (done, total) = (copy.done_bytes, copy.total_bytes);
-        let (done_mib, total_mib, rate) = (done / MIB, total.div_ceil(MIB), bytes_per_second / MIB);
-        let text = format!("{done_mib} of {total_mib} MiB, {rate} MiB/s");
+        let text = format!("{} of {} MiB", done / MIB, total.div_ceil(MIB));
         // QEMU reports no total until it has set up a job or a migration.
         let percent = if total == 0 { 0 } else { percent(done, total) };
         Progress { text, percent: Some(percent), copy: Some(copy) }
@@ -61,17 +60,14 @@ impl Progress {
 }
 
 /// Reports a copy whose counts include the holes that it skips.
-pub(crate) fn copied(done_bytes: u64, total_bytes: u64, bytes_per_second: u64) -> Progress {
+pub(crate) fn copied(done_bytes: u64, total_bytes: u64) -> Progress {
     let kind = CopyKind::Sparse.into();
-    Progress::of_copy(
-        v1::CopyProgress { kind, done_bytes, total_bytes, ..Default::default() },
-        bytes_per_second,
-    )
+    Progress::of_copy(v1::CopyProgress { kind, done_bytes, total_bytes, ..Default::default() })
 }
 
 /// Reports a copy whose counts are of data alone.
-pub(crate) fn copied_data(done_bytes: u64, total_bytes: u64, bytes_per_second: u64) -> Progress {
-    Progress::of_copy(counts(done_bytes, Some(total_bytes), 0..0), bytes_per_second)
+pub(crate) fn copied_data(done_bytes: u64, total_bytes: u64) -> Progress {
+    Progress::of_copy(counts(done_bytes, Some(total_bytes), 0..0))
 }
 
 /// Describes a copy by its data, or by the `rest` of its offsets if the amount of data is unknown.
@@ -100,7 +96,6 @@ pub(crate) struct Meter<'a> {
     length: u64,
     data_bytes: Option<u64>,
     done: u64,
-    started: Instant,
     reported: Option<Instant>,
 }
 
@@ -111,8 +106,8 @@ impl<'a> Meter<'a> {
         length: u64,
         data_bytes: Option<u64>,
     ) -> Self {
-        let (throttle, started) = (Throttle::new(bandwidth), Instant::now());
-        Meter { tell, cancel, throttle, length, data_bytes, done: 0, started, reported: None }
+        let throttle = Throttle::new(bandwidth);
+        Meter { tell, cancel, throttle, length, data_bytes, done: 0, reported: None }
     }
 
     /// Records that `bytes` more were read at `position`, and pauses if that was too fast.
@@ -132,7 +127,7 @@ impl<'a> Meter<'a> {
     fn report(&mut self, position: u64) {
         self.reported = Some(Instant::now());
         let copy = counts(self.done, self.data_bytes, position..self.length);
-        (self.tell)(Progress::of_copy(copy, self.done / self.started.elapsed().as_secs().max(1)));
+        (self.tell)(Progress::of_copy(copy));
     }
 }
 
@@ -144,9 +139,9 @@ mod tests {
 
     #[test]
     fn a_copy_has_a_text_and_a_percentage() {
-        let progress = copied(12 * MIB + 5, 64 * MIB, 30 * MIB);
-        assert_eq!((progress.text.as_str(), progress.percent), ("12 of 64 MiB, 30 MiB/s", Some(18)));
-        assert_eq!(copied(0, 0, 0).percent, Some(0));
+        let progress = copied(12 * MIB + 5, 64 * MIB);
+        assert_eq!((progress.text.as_str(), progress.percent), ("12 of 64 MiB", Some(18)));
+        assert_eq!(copied(0, 0).percent, Some(0));
     }
 
     #[test]

@@ -238,7 +238,7 @@ impl NodeService for NodeGrpc {
         let (sender, receiver) = mpsc::channel(PIECES_WAITING_MAX);
         let (agent, node) = (Arc::clone(&self.agent), Arc::clone(&self.node));
         spawn_blocking(move || {
-            send_image(&agent, &context, transfer, (reader, is_raw), &sender);
+            send_image(&agent, &context, transfer, reader, &sender);
             image.close(&node);
         });
         let mut response = Response::new(ReceiverStream::new(receiver));
@@ -463,7 +463,7 @@ fn send_image(
     agent: &Agent,
     context: &MasterContext,
     transfer: Transfer,
-    (reader, is_raw): (Reader, bool),
+    reader: Reader,
     sender: &mpsc::Sender<Result<v1::ImageChunk, Status>>,
 ) {
     let runtime = Handle::current();
@@ -481,15 +481,14 @@ fn send_image(
     let first = v1::ImageChunk { offset: 0, data: Vec::new(), length: Some(reader.length) };
     let mut stopped = send(first).err();
     if stopped.is_none() {
-        let read = relay::read(reader, is_raw, |offset, data| {
-            match send(v1::ImageChunk { offset, data, length: None }) {
+        let read =
+            relay::read(reader, |offset, data| match send(v1::ImageChunk { offset, data, length: None }) {
                 Ok(()) => ControlFlow::Continue(()),
                 Err(status) => {
                     stopped = Some(status);
                     ControlFlow::Break(())
                 }
-            }
-        });
+            });
         stopped = stopped.or(read.err().map(|error| image_status(&error)));
     }
     // Nothing is read any more. The caller may take long to hear of it, but it must: without an error the image would

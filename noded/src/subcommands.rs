@@ -131,11 +131,7 @@ async fn stop_with_retries(
             match stop_by_daemon(channel, deadline, reports).await {
                 Ok(()) => return Ok(()),
                 Err(status) if status.code() == Code::Unimplemented => {
-                    return Err(
-                        "the running daemon cannot stop guests: it is muster-hooksrv, or an earlier \
-                                release that must be restarted to complete the upgrade"
-                            .into(),
-                    );
+                    return Err("the running daemon cannot stop guests: it is muster-hooksrv".into());
                 }
                 Err(status) if matches!(status.code(), Code::PermissionDenied | Code::InvalidArgument) => {
                     return Err(format!("the node daemon refused: {}", describe(&status)).into());

@@ -2,7 +2,8 @@
 //!
 //! The master has the source make an `offer`, and gives its grant to the target, which then does the `pull`. Both are
 //! sessions of a job, and go on without a master. `wire` is their protocol over a TLS `socket`. The `target` records
-//! checkpoints, from which a later attempt resumes if the source is unchanged. Older nodes need the master as a `relay`.
+//! checkpoints, from which a later attempt resumes if the source is unchanged. Nodes that cannot reach each other need
+//! the master as a `relay`.
 
 mod cleanup;
 pub(crate) mod endpoint;

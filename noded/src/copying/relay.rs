@@ -8,11 +8,10 @@ use crate::{
     progress::REPORT_PERIOD,
 };
 
-/// Reads an image, with adjacent data joined. A reader that finds nothing to send shows that it is alive: by a piece without
-/// data, or for a raw image by a zero, because release 0.1.0 takes nothing else.
+/// Reads an image, with adjacent data joined. A reader that finds nothing to send shows that it is alive by a piece without
+/// data.
 pub(crate) fn read(
     reader: Reader,
-    is_raw: bool,
     mut piece: impl FnMut(u64, Vec<u8>) -> ControlFlow<()>,
 ) -> Result<(), BackupError> {
     let (mut end, mut pending, mut sent) = (0, Vec::new(), Instant::now());
@@ -24,8 +23,8 @@ pub(crate) fn read(
         if !pending.is_empty() && (is_due || offset != end || pending.len() + data.len() > CHUNK_BYTES_MAX) {
             send(end, std::mem::take(&mut pending))?;
             sent = Instant::now();
-        } else if is_due && offset > end && (!is_raw || data.is_empty()) {
-            if is_raw { send(offset + 1, vec![0]) } else { send(offset, Vec::new()) }?;
+        } else if is_due && offset > end {
+            send(offset, Vec::new())?;
             sent = Instant::now();
         }
         pending.extend_from_slice(data);

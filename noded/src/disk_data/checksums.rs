@@ -4,9 +4,8 @@
 //! SHA-256 digests of the next [`BATCH_BYTES`]. Both nodes read their files at the same time, and neither its holes. Where
 //! the replica has only zeros, as a new one does, the primary hashes nothing and names the data of its disk.
 //!
-//! Releases before 0.4.0 send and expect one digest for each MiB, and ignore the byte's value. A primary that sends
-//! [`REQUEST_FINE`] to a later one first gets [`FINE_GREETING`]. Each batch is then the byte 0 if it is all zeros, and
-//! otherwise the byte 1 and one digest for each 64 KiB.
+//! The primary's byte is [`REQUEST`]. The answers start with [`GREETING`]. Each batch is then the byte 0 if it is all zeros,
+//! and otherwise the byte 1 and one digest for each 64 KiB.
 
 use std::{
     io,
@@ -37,11 +36,10 @@ use crate::{
 const BLOCK_BYTES: usize = 1 << 20;
 const BATCH_BYTES: u64 = 64 << 20;
 const DIGEST_BYTES: usize = 32;
-/// The unit of fine digests, which is the least that a resync sends.
+/// The unit of a digest, which is the least that a resync sends.
 const CHUNK_BYTES: usize = 64 << 10;
-const REQUEST_FINE: u8 = 1;
-/// It takes the place of a digest, and is none.
-const FINE_GREETING: &[u8; DIGEST_BYTES] = b"muster: one digest for each 64K\n";
+const REQUEST: u8 = 1;
+const GREETING: &[u8; 32] = b"muster: one digest for each 64K\n";
 /// The batches that are requested at once while both sides have holes.
 const EMPTY_BATCHES: u64 = 16;
 /// How long the port stays open for a primary, which may have no need for it.
@@ -94,26 +92,26 @@ fn blocks(batch: Range<u64>) -> impl Iterator<Item = Range<u64>> {
     starts.clone().zip(starts.skip(1).chain([batch.end])).map(|(start, end)| start..end)
 }
 
-/// Returns the digests of a range that is all zeros, with one for each `unit` bytes.
-fn zeros(range: Range<u64>, unit: usize) -> Vec<u8> {
-    vec![0; usize::try_from(range.end - range.start).unwrap_or(0).div_ceil(unit) * DIGEST_BYTES]
+/// Returns the digests of a range that is all zeros.
+fn zeros(range: Range<u64>) -> Vec<u8> {
+    vec![0; usize::try_from(range.end - range.start).unwrap_or(0).div_ceil(CHUNK_BYTES) * DIGEST_BYTES]
 }
 
-/// Hashes each unit of a block. The digest of zeros is all zeros, so holes need not be read.
-fn digest(file: &mut SparseFile, block: Range<u64>, unit: usize, buffer: &mut [u8]) -> io::Result<Vec<u8>> {
+/// Hashes each chunk of a block. The digest of zeros is all zeros, so holes need not be read.
+fn digest(file: &mut SparseFile, block: Range<u64>, buffer: &mut [u8]) -> io::Result<Vec<u8>> {
     if file.data_in(block.clone(), 1)?.is_none() {
-        return Ok(zeros(block, unit));
+        return Ok(zeros(block));
     }
     let data = &mut buffer[..usize::try_from(block.end - block.start).unwrap_or(BLOCK_BYTES)];
     file.read_at(block.start, data)?;
     let hash = |data: &[u8]| if is_zero(data) { [0; DIGEST_BYTES] } else { Sha256::digest(data) };
-    Ok(data.chunks(unit).flat_map(hash).collect())
+    Ok(data.chunks(CHUNK_BYTES).flat_map(hash).collect())
 }
 
-fn digests(file: &mut SparseFile, batch: Range<u64>, unit: usize) -> io::Result<Vec<u8>> {
+fn digests(file: &mut SparseFile, batch: Range<u64>) -> io::Result<Vec<u8>> {
     let (mut digests, mut buffer) = (Vec::new(), vec![0; BLOCK_BYTES]);
     for block in blocks(batch) {
-        digests.extend(digest(file, block, unit, &mut buffer)?);
+        digests.extend(digest(file, block, &mut buffer)?);
     }
     Ok(digests)
 }
@@ -145,20 +143,17 @@ async fn accept(listener: TcpListener, peer: &DataPeer) -> io::Result<DataChanne
 async fn answer(mut channel: DataChannel, mut replica: Hasher) -> io::Result<()> {
     while !replica.rest.is_empty() {
         let batch = async {
-            let is_fine = channel.read_u8().await? == REQUEST_FINE;
-            let unit = if is_fine { CHUNK_BYTES } else { BLOCK_BYTES };
-            if is_fine && replica.rest.start == 0 {
-                channel.write_all(FINE_GREETING).await?;
+            channel.read_u8().await?;
+            if replica.rest.start == 0 {
+                channel.write_all(GREETING).await?;
             }
             let digests = match replica.advance() {
-                (batch, true) => zeros(batch, unit),
-                (batch, false) => replica.read(batch, move |file, batch| digests(file, batch, unit)).await?,
+                (batch, true) => zeros(batch),
+                (batch, false) => replica.read(batch, digests).await?,
             };
             let has_data = !is_zero(&digests);
-            if is_fine {
-                channel.write_u8(has_data.into()).await?;
-            }
-            if has_data || !is_fine {
+            channel.write_u8(has_data.into()).await?;
+            if has_data {
                 channel.write_all(&digests).await?;
             }
             channel.flush().await
@@ -174,8 +169,6 @@ pub(crate) struct Comparison {
     channel: DataChannel,
     /// The end of the batches that were requested.
     requested: u64,
-    /// The bytes that each of the replica's digests covers.
-    unit: usize,
     throttle: Throttle,
 }
 
@@ -193,34 +186,31 @@ impl Comparison {
             peer.connect(stream).await.map_err(io::Error::other)
         };
         let channel = timeout(HANDSHAKE_LIMIT, connect).await??;
-        Ok(Comparison { disk, channel, requested: 0, unit: BLOCK_BYTES, throttle: Throttle::new(bandwidth) })
+        Ok(Comparison { disk, channel, requested: 0, throttle: Throttle::new(bandwidth) })
     }
 
     /// Requests the batches up to an offset. The replica's node would reset a connection that asks for more than it has.
     async fn request(&mut self, end: u64) -> io::Result<()> {
         let count = end.min(self.disk.rest.end).saturating_sub(self.requested).div_ceil(BATCH_BYTES);
         self.requested += count * BATCH_BYTES;
-        self.channel.write_all(&vec![REQUEST_FINE; usize::try_from(count).unwrap_or(0)]).await?;
+        self.channel.write_all(&vec![REQUEST; usize::try_from(count).unwrap_or(0)]).await?;
         self.channel.flush().await
     }
 
     /// Receives the digests of a batch, and returns `None` if it is all zeros.
     async fn receive(&mut self, batch: Range<u64>) -> io::Result<Option<Vec<u8>>> {
-        let mut digests = Vec::new();
         if batch.start == 0 {
-            digests.resize(DIGEST_BYTES, 0);
-            self.channel.read_exact(&mut digests).await?;
-            if digests == FINE_GREETING {
-                self.unit = CHUNK_BYTES;
-                digests.clear();
+            let mut greeting = [0; GREETING.len()];
+            self.channel.read_exact(&mut greeting).await?;
+            if greeting != *GREETING {
+                return Err(io::Error::other("the replica's node sends checksums in an unknown format"));
             }
         }
-        if self.unit == CHUNK_BYTES && self.channel.read_u8().await? == 0 {
+        if self.channel.read_u8().await? == 0 {
             return Ok(None);
         }
-        let received = digests.len();
-        digests.resize(zeros(batch, self.unit).len(), 0);
-        self.channel.read_exact(&mut digests[received..]).await?;
+        let mut digests = zeros(batch);
+        self.channel.read_exact(&mut digests).await?;
         Ok(Some(digests).filter(|digests| !is_zero(digests)))
     }
 
@@ -237,9 +227,8 @@ impl Comparison {
             if is_empty {
                 return Ok((Vec::new(), 0));
             }
-            let unit = self.unit;
-            let other = other.unwrap_or_else(|| zeros(batch.clone(), unit));
-            self.disk.read(batch.clone(), move |file, batch| differences(file, batch, &other, unit)).await
+            let other = other.unwrap_or_else(|| zeros(batch.clone()));
+            self.disk.read(batch.clone(), move |file, batch| differences(file, batch, &other)).await
         };
         let (ranges, read) = timeout(BATCH_LIMIT, compare).await??;
         if let Some(pause) = self.throttle.charge(usize::try_from(read).unwrap_or(0)) {
@@ -251,24 +240,21 @@ impl Comparison {
 
 /// Lists the ranges of a batch in which a disk differs from a replica with these digests. Also returns the bytes that either
 /// side has read.
-fn differences(
-    file: &mut SparseFile,
-    batch: Range<u64>,
-    other: &[u8],
-    unit: usize,
-) -> io::Result<(Vec<Range<u64>>, u64)> {
+fn differences(file: &mut SparseFile, batch: Range<u64>, other: &[u8]) -> io::Result<(Vec<Range<u64>>, u64)> {
     let (mut ranges, mut read, mut buffer) = (Vec::new(), 0, vec![0; BLOCK_BYTES]);
-    for (block, other) in blocks(batch).zip(other.chunks(BLOCK_BYTES / unit * DIGEST_BYTES)) {
+    for (block, other) in blocks(batch).zip(other.chunks(BLOCK_BYTES / CHUNK_BYTES * DIGEST_BYTES)) {
         if is_zero(other) {
             let (data, bytes) = file.nonzero(block, CAPTURE_GRANULARITY)?;
             data.into_iter().for_each(|range| push_merged(&mut ranges, range));
             read += bytes;
             continue;
         }
-        let own = digest(file, block.clone(), unit, &mut buffer)?;
+        let own = digest(file, block.clone(), &mut buffer)?;
         let pairs = own.chunks(DIGEST_BYTES).zip(other.chunks(DIGEST_BYTES));
-        for (start, _) in block.clone().step_by(unit).zip(pairs).filter(|(_, (own, other))| own != other) {
-            push_merged(&mut ranges, start..block.end.min(start + bytes_u64(unit)));
+        for (start, _) in
+            block.clone().step_by(CHUNK_BYTES).zip(pairs).filter(|(_, (own, other))| own != other)
+        {
+            push_merged(&mut ranges, start..block.end.min(start + bytes_u64(CHUNK_BYTES)));
         }
         read += block.end - block.start;
     }
@@ -293,11 +279,9 @@ mod tests {
                     bytes.iter().for_each(|(at, byte)| file.write_all_at(&[*byte], *at).unwrap());
                     SparseFile::new(file)
                 });
-        let mut compare = |unit| {
-            differences(&mut own, 0..size, &digests(&mut other, 0..size, unit).unwrap(), unit).unwrap().0
-        };
+        let other = digests(&mut other, 0..size).unwrap();
+        let (ranges, _) = differences(&mut own, 0..size, &other).unwrap();
         let chunk = CAPTURE_GRANULARITY;
-        assert_eq!(compare(BLOCK_BYTES), [2 * MIB - chunk..3 * MIB, 6 * MIB..size]);
-        assert_eq!(compare(CHUNK_BYTES), [2 * MIB - chunk..2 * MIB, 3 * MIB - chunk..3 * MIB, 6 * MIB..size]);
+        assert_eq!(ranges, [2 * MIB - chunk..2 * MIB, 3 * MIB - chunk..3 * MIB, 6 * MIB..size]);
     }
 }

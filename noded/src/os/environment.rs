@@ -128,7 +128,7 @@ pub(super) fn arguments(
     names.into_iter().map(str::to_owned).chain(disks).collect()
 }
 
-/// Returns the nodes and times, which a master before 0.2.0 does not send.
+/// Returns the nodes and times, which a job from before 0.2.0 lacks.
 fn context_variables(context: &OsContext) -> Variables {
     let Some((primary, secondaries)) = context.nodes.split_first() else { return Vec::new() };
     let values = [

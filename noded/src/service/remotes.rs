@@ -10,10 +10,7 @@ use super::task_status;
 use crate::{
     backup::{
         BackupError,
-        offsite::{
-            pages::{self, BACKUPS_MAX},
-            queries,
-        },
+        offsite::{pages, queries},
     },
     cancel::Cancel,
     copying::endpoint::image_status,
@@ -44,21 +41,10 @@ pub(super) async fn query(
                 record: queries::record(&workspace, &remote, snapshot, cancel)?,
             });
         }
-        if let Some(page) = &selection.page {
-            let listing =
-                pages::first(queries::list(&workspace, &remote, &selection, cancel)?, &remote, page);
-            return Ok(v1::QueryRemoteResponse {
-                list: Some(offsite::write_backups(listing)),
-                record: String::new(),
-            });
-        }
-        // A master of release 0.3.0 asks for no pages.
-        let listing = queries::list(&workspace, &remote, &selection, cancel)?;
-        if listing.backups.len() > BACKUPS_MAX {
-            return Err(BackupError::Refused(format!(
-                "it has more than {BACKUPS_MAX} backups: specify --instance"
-            )));
-        }
+        let Some(page) = &selection.page else {
+            return Err(BackupError::Refused("a listing needs a page size".to_owned()));
+        };
+        let listing = pages::first(queries::list(&workspace, &remote, &selection, cancel)?, &remote, page);
         Ok(v1::QueryRemoteResponse { list: Some(offsite::write_backups(listing)), record: String::new() })
     };
     let (permit, cancel) = (QUERIES.acquire().await, Cancel::default());

@@ -188,7 +188,7 @@ impl DiskStores {
         known.map_or_else(|| self.handle(&PoolSet::default(), volume), Ok)
     }
 
-    /// Returns a volume. One that the pool `file` lacks is looked for in `sharedfile`, because masters and jobs from before
+    /// Returns a volume. One that the pool `file` lacks is looked for in `sharedfile`, because jobs from before
     /// 0.2.0 name the pool `file` for both.
     pub(crate) fn of_volume(&self, volume: &VolumeRef) -> Result<Volume, StorageError> {
         let named = self.exactly(volume)?;
@@ -322,6 +322,6 @@ mod tests {
         std::fs::create_dir(&share).unwrap();
         volume.check_absent().unwrap();
         std::fs::write(share.join(shared.id().as_str()), "").unwrap();
-        assert_eq!(stores.of(name).unwrap().reference, shared, "older masters name no pool");
+        assert_eq!(stores.of(name).unwrap().reference, shared, "old jobs name no pool");
     }
 }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use crate::backup::{BackupError, Result};
 
 /// So many fit into a message.
-pub(crate) const BACKUPS_MAX: usize = 10_000;
+const BACKUPS_MAX: usize = 10_000;
 const LISTINGS_MAX: usize = 8;
 const LIFETIME: Duration = Duration::from_secs(600);
 

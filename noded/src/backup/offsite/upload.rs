@@ -7,7 +7,7 @@
 use std::{
     io::{BufRead, BufReader},
     sync::{Arc, Mutex},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use muster_core::{
@@ -126,12 +126,7 @@ impl Snapshot<'_> {
     }
 
     /// Runs restic once. Its snapshot has all segments unless the round says otherwise.
-    fn round(
-        &self,
-        parent: Option<&SnapshotId>,
-        round: &Arc<Mutex<Round>>,
-        begun: Instant,
-    ) -> Result<SnapshotId> {
+    fn round(&self, parent: Option<&SnapshotId>, round: &Arc<Mutex<Round>>) -> Result<SnapshotId> {
         let members = self.members.iter().map(|it| (it.label.owner.to_string(), it.disks.clone())).collect();
         let view = View { members, is_shared: self.is_shared };
         let _mounted = fuse::mount(self.restic.scratch.path(), view, round.clone())?;
@@ -153,7 +148,7 @@ impl Snapshot<'_> {
             if let Some(id) = report.snapshot_id {
                 saved = Some((id, report.total_bytes_processed));
             } else if let done @ 1.. = report.bytes_done.min(bytes) {
-                (self.tell)(copied_data(done, bytes, done / begun.elapsed().as_secs().max(1)));
+                (self.tell)(copied_data(done, bytes));
             }
         }
         tick()?;
@@ -175,11 +170,10 @@ impl Snapshot<'_> {
         fail: FinishFn<'_>,
     ) -> Result<SnapshotId> {
         let mut length = if self.members.len() > 1 { FIRST_SHARED_ROUND } else { FIRST_ROUND };
-        let begun = Instant::now();
         // Each round reads at least one more segment, or loses a member.
         loop {
             let round = Arc::new(Mutex::new(Round { length, ..Round::default() }));
-            let saved = self.restic.while_locked(|| self.round(parent.as_ref(), &round, begun));
+            let saved = self.restic.while_locked(|| self.round(parent.as_ref(), &round));
             let round = std::mem::take(&mut *lock(&round));
             let is_complete = round.is_complete();
             for (position, error) in round.failures.into_iter().rev() {

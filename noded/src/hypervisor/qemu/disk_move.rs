@@ -103,13 +103,12 @@ async fn wait_until_ready(
     count: usize,
     tell: ProgressFn<'_>,
 ) -> Result<(), HypervisorError> {
-    let begun = Instant::now();
-    let mut reported = begun;
+    let mut reported = Instant::now();
     let check = |jobs: Vec<BlockJob>| {
         if reported.elapsed() > REPORT_PERIOD {
             reported = Instant::now();
             let (done, total) = block_jobs::progress(&jobs);
-            tell(copied(done, total, done / begun.elapsed().as_secs().max(1)));
+            tell(copied(done, total));
         }
         ready(outcome(guest, &jobs, count, JobStatus::Ready))
     };

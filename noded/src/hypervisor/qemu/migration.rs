@@ -111,7 +111,7 @@ impl LiveMigration for Migrations {
         cancel: &Cancel,
     ) -> Result<Receiver, HypervisorError> {
         let mut request = request.clone();
-        // A source before 0.3.0 names no features, so the model's name must do.
+        // If the source names no features, the model's name must do.
         machine::accept_cpu(
             &mut request.guest,
             from.ignore_cpu_mismatch || !from.offer.cpu_features.is_empty(),

@@ -130,11 +130,11 @@ impl MoveFill {
         let (bitmap, turn) = (fill.confirm(marks).await?, fill.turn().await);
         let started = fill.start(&[bitmap], self.node.take()).await?;
         drop(turn);
-        let (begun, mut reported) = (Instant::now(), Instant::now());
+        let mut reported = Instant::now();
         let report = |(done, total)| {
             if reported.elapsed() > REPORT_PERIOD {
                 reported = Instant::now();
-                (task.tell)(copied_data(done, total, done / begun.elapsed().as_secs().max(1)));
+                (task.tell)(copied_data(done, total));
             }
         };
         fill.follow(started, STALL_LIMIT, report).await?.map_err(|why| failed(guest, why))?;

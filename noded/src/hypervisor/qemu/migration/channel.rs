@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// The GnuTLS priority string of both ends. One end suffices, because earlier releases offer this cipher too.
+/// The GnuTLS priority string of both ends.
 ///
 /// With any other cipher, GnuTLS changes the key after 2^24 records, or about 64 GiB of memory. That crashes the sending
 /// QEMU, whose return path reads the session in a second thread. NBD connections have one thread, and keep the faster AES.

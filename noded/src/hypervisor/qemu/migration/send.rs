@@ -181,7 +181,7 @@ pub(super) async fn follow(
                 dirty_bytes_per_second: now.dirty_bytes_per_second,
                 ..CopyProgress::default()
             };
-            tell(Progress::of_copy(copy, now.sent / started.elapsed().as_secs().max(1)));
+            tell(Progress::of_copy(copy));
         }
         next_look(&mut events).await;
     }

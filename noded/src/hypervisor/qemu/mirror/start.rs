@@ -227,7 +227,6 @@ impl Mirroring {
         (peer, awaited): (&str, &[Uuid]),
         tell: ProgressFn<'_>,
     ) -> Result<(), HypervisorError> {
-        let begun = Instant::now();
         let mut told: Option<Instant> = None;
         loop {
             guest.mirrors.look(guest, client).await?;
@@ -250,7 +249,7 @@ impl Mirroring {
                     .iter()
                     .fold((0, 0), |(done, total), copy| (done + copy.progress.0, total + copy.progress.1));
                 let copied = if copies.iter().any(is(Status::Resyncing)) { copied_data } else { copied };
-                tell(copied(done, total, done / begun.elapsed().as_secs().max(1)));
+                tell(copied(done, total));
             }
             sleep(WAIT_PERIOD).await;
         }
