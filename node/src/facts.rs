@@ -138,7 +138,7 @@ struct FactsRecord {
     /// The nodes' addresses.
     #[serde(default)]
     members: BTreeSet<IpAddr>,
-    /// Stored as [`SIMULATED_MARKER`], because 0.2.0 refuses a record with an unknown field after a rollback.
+    /// Stored as the file [`SIMULATED_MARKER`].
     #[serde(skip)]
     simulate_load: bool,
     /// The boot in which they were written: the files are not synced, and may be empty after a loss of power.

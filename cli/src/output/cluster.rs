@@ -61,7 +61,6 @@ pub(crate) fn cluster_json(cluster: &ClusterInfo) -> Json {
         "tags": cluster.tags,
         "ca_digest": cluster.ca_digest,
         "ca_days": cluster.ca_days,
-        "successor": cluster.successor,
         "master_key": cluster.master_key,
         "data_dir": cluster.data_dir,
         "hypervisor": cluster.hypervisor,

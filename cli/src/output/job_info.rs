@@ -256,7 +256,6 @@ mod tests {
                 node: "node2".into(),
                 error: "silent".into(),
                 repaired: true,
-                made_good: true,
             }],
             env: [("GANETI_CLUSTER".to_owned(), "dev".to_owned())].into(),
             ..Job::default()

@@ -186,7 +186,6 @@ pub(crate) fn job_json(job: &Job) -> Json {
         },
         "failed_undos": job.failed_undos.iter().map(|undo| json!({
             "step": undo.step, "node": undo.node, "error": undo.error, "repaired": undo.repaired,
-            "made_good": undo.repaired,
         })).collect::<Vec<_>>(),
         "result": job.result,
         "env": job.env,

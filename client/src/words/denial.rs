@@ -402,7 +402,6 @@ error: jobs 4, 5: cannot start web1, web2: denied by hooks on node1; nothing was
             node: "node2".into(),
             error: "disk full".into(),
             repaired: false,
-            made_good: false,
         };
         let good = FailedUndo { repaired: true, ..undo.clone() };
         let job = Job {

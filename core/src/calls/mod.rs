@@ -3,7 +3,7 @@
 //! # Adding a node call
 //!
 //! 1. Add the variant to its family in this directory, and its arm to the `describe` below it. The compiler
-//!    cannot check that arm: give the call's volumes, its [`GuestEffect`], and its least protocol.
+//!    cannot check that arm: give the call's volumes and its [`GuestEffect`].
 //! 2. Add its message to the family's `oneof` in `proto/proto`, and run `cargo run -p muster-codegen`.
 //! 3. Add a row to the family's `variants!` table in `proto/src/convert`.
 //! 4. Execute it in the node daemon, starting from `noded/src/calls.rs`. It must be safe to repeat.

@@ -1,12 +1,7 @@
 //! `gnt-cluster backup`: copies the store while the driver keeps working, checks the copy and sends it. Also exports
 //! the keys, which backups omit.
 
-use std::{
-    path::{Path, PathBuf},
-    pin::Pin,
-    sync::Arc,
-    time::Duration,
-};
+use std::{path::PathBuf, pin::Pin, sync::Arc, time::Duration};
 
 use futures::Stream;
 use muster_core::model::Cluster;
@@ -63,7 +58,7 @@ impl BackupService for Backups {
         let (file, contents) = store_copy::take(&self.handle, self.store.clone(), store::snapshot).await?;
         let cluster = store::cluster_from(&contents.records).map_err(internal)?;
         let cluster = cluster.ok_or_else(|| Status::failed_precondition("this host has no cluster"))?;
-        let end = end_of(&self.store, &cluster, &contents);
+        let end = end_of(&cluster, &contents);
         let (chunks, receiver) = mpsc::channel(CHUNKS_MAX);
         tokio::spawn(async move {
             if let Err(status) = send(file, end, &chunks).await {
@@ -95,7 +90,7 @@ impl BackupService for Backups {
     }
 }
 
-fn end_of(store: &Path, cluster: &Cluster, contents: &Contents) -> BackupEnd {
+fn end_of(cluster: &Cluster, contents: &Contents) -> BackupEnd {
     let is_job = |key: &&String| key.starts_with(keys::JOB) || key.starts_with(keys::FINISHED);
     let jobs = contents.records.keys().filter(is_job).count();
     BackupEnd {
@@ -106,7 +101,6 @@ fn end_of(store: &Path, cluster: &Cluster, contents: &Contents) -> BackupEnd {
         serial: cluster.serial,
         jobs: u64::try_from(jobs).unwrap_or(u64::MAX),
         archived_jobs: contents.archived,
-        ca_directory: store.parent().unwrap_or(store).display().to_string(),
     }
 }
 

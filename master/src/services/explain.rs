@@ -8,10 +8,7 @@ use muster_core::{
     access::Need,
     certificates::ClientRole,
     explain::{ExplainRequest, Explanation, explain as explained},
-    hooks::{
-        Env, HookPhase, HookPolicy, OPERATION_VARIABLE, OwnLimits, SCRIPT_PATH, VARIABLE_PREFIX,
-        check_script_count,
-    },
+    hooks::{Env, HookPhase, HookPolicy, OPERATION_VARIABLE, OwnLimits, SCRIPT_PATH, VARIABLE_PREFIX},
     model::Cluster,
     names::NodeName,
     ops::{AFTER_VARIABLES, Authorized, GLOBAL_PREFIX, Op, Refusal, cluster_for},
@@ -240,10 +237,6 @@ fn explained_node(hooks: &v1::NodeHooks, directory: &str, env: &Env) -> v1::Expl
 /// A node's listing with the limits that hold in the cluster: a node knows only what its scripts set themselves (X8).
 pub(super) fn with_limits(mut listed: v1::ListHooksResponse, policy: &HookPolicy) -> v1::ListHooksResponse {
     for directory in &mut listed.directories {
-        // A node of an older release does not check this.
-        if let Err(error) = check_script_count(&directory.name, directory.scripts.len()) {
-            directory.failure = Some(error.to_string());
-        }
         let bounds = policy.limit_bounds(&directory.name);
         for script in &mut directory.scripts {
             let own = script.own_limits.unwrap_or_default();

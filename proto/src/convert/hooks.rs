@@ -249,7 +249,7 @@ impl From<core::HookPolicy> for v1::HookPolicy {
             budget_ms: policy.budget_ms,
             directories: super::hook_policy::table_to_wire(policy.directories),
             version: Some(version_to_wire(policy.version)),
-            // Absent when off, so that a request is encoded as before the upgrade and a node recognises its repeat.
+            // Absent when off, so that a request is encoded as in earlier releases and a node recognises its repeat.
             defer: policy.defer.then_some(true),
             defer_interval_ms: None,
             defer_deadline_ms: None,

@@ -172,7 +172,6 @@ impl From<&FailedUndo> for v1::FailedUndo {
             node: undo.call.node().map(ToString::to_string).unwrap_or_default(),
             error: undo.error.clone(),
             repaired: undo.repaired,
-            made_good: undo.repaired,
         }
     }
 }

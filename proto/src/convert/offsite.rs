@@ -200,7 +200,7 @@ pub fn write_backups(listing: Listing) -> v1::RemoteBackups {
     }
 }
 
-/// Reads a listing, and orders it: a node of release 0.3.0 goes by the clocks.
+/// Reads a listing, and orders its backups.
 pub fn read_backups(wire: v1::RemoteBackups) -> Result<Listing, WireError> {
     let mut backups = list::read("backups", wire.backups)?;
     RemoteBackup::sort(&mut backups);

@@ -101,10 +101,6 @@ async fn announce_remotes(handle: &ClusterHandle) {
     let Some(cluster) = handle.view.cluster() else { return };
     let mut outdated = BTreeSet::new();
     for (node, state) in fresh_states(&handle.nodes, &cluster) {
-        // Releases before 0.4.0 report no directories.
-        if state.directories.is_empty() {
-            continue;
-        }
         let reported = state.directories.iter().filter(|it| it.kind() == v1::DirectoryKind::Remote);
         let wanted = remote_directories(&cluster, &node).map(|it| it.location.as_str());
         if !wanted.eq(reported.map(|it| it.path.as_str())) {
