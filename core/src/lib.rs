@@ -65,3 +65,4 @@ mod time_zone;
 pub mod upkeep;
 pub mod uuids;
 pub mod verify;
+pub mod vocabulary;

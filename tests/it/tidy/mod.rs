@@ -12,3 +12,4 @@ mod operations;
 mod parameters;
 mod rules_shown;
 mod sources;
+mod vocabulary;
