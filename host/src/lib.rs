@@ -12,6 +12,7 @@ mod hex;
 pub mod hook_scan;
 pub mod hook_scripts;
 mod hook_store;
+mod level;
 mod lock;
 mod logging;
 mod memory;
@@ -46,11 +47,12 @@ pub use self::{
     },
     hex::{hex_bytes, hex_of},
     hook_store::{HookStore, HookStoreError, digest_of, set_digest},
+    level::{ClusterLevel, Level},
     lock::{FileLock, lock, lock_read, lock_write, take_lock},
     logging::{Log, LogFormat, LoggingError, init_logging},
     memory::return_memory_regularly,
     no_proxy::bypasses_proxy,
-    old_state::{keep_old_state, remove_old_state},
+    old_state::{keep_old_state, keep_old_state_with, old_state, remove_old_state},
     pace::Pace,
     pci::PciMap,
     processes::{

@@ -25,11 +25,25 @@ fn parent(directory: &Path) -> &Path {
 ///
 /// Call it only while the directory is still in its old format: an earlier copy is replaced.
 pub fn keep_old_state(directory: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<PathBuf, FileError> {
-    let copy = with_suffix(directory, &format!("{MARK}{VERSION}"));
+    keep_old_state_with(directory, |copy| copy_dir(directory, copy, &is_wanted))
+}
+
+/// Returns the path of a directory's copy.
+pub fn old_state(directory: &Path) -> PathBuf {
+    with_suffix(directory, &format!("{MARK}{VERSION}"))
+}
+
+/// Like [`keep_old_state`], but `fill` writes the files into the directory that becomes the copy.
+pub fn keep_old_state_with<E: From<FileError>>(
+    directory: &Path,
+    fill: impl FnOnce(&Path) -> Result<(), E>,
+) -> Result<PathBuf, E> {
+    let copy = old_state(directory);
     let (partial, replaced) = (with_suffix(&copy, ".partial"), with_suffix(&copy, ".replaced"));
     remove_dir(&partial)?;
     remove_dir(&replaced)?;
-    if let Err(error) = copy_dir(directory, &partial, &is_wanted).and_then(|()| sync_all_below(&partial)) {
+    make_private_dir(&partial)?;
+    if let Err(error) = fill(&partial).and_then(|()| Ok(sync_all_below(&partial)?)) {
         // The disk may be full, and the old release needs the room.
         remove_dir(&partial).ok();
         return Err(error);

@@ -44,7 +44,7 @@ impl AgentService for AgentGrpc {
         let request = request.into_inner();
         let context = MasterContext::parse(request.context)?;
         let name = node_name(&request.node_name)?;
-        check_protocols(name.as_str(), ("the master", &request.version), request.protocols)
+        check_protocols((name.as_str(), PROTOCOLS), ("the master", &request.version), request.protocols)
             .map_err(incompatible)?;
         let guests = request.guests.iter().map(present).collect::<Result<Vec<_>, _>>()?;
         let alive = AliveJobs {

@@ -2,9 +2,14 @@
 use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message;
+use prost_types::FileDescriptorSet;
+
+mod schema;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo:rerun-if-changed=../proto");
+    for input in ["../proto", "../previous.bin", "made_up"] {
+        println!("cargo:rerun-if-changed={input}");
+    }
     let mut files = Vec::new();
     for entry in fs::read_dir("../proto/muster/v1")? {
         files.push(entry?.path());
@@ -13,6 +18,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     let descriptors = protox::compile(&files, ["../proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("muster.bin"), descriptors.encode_to_vec())?;
+    let previous = FileDescriptorSet::decode(&fs::read("../previous.bin")?[..])?;
+    fs::write(out.join("schema.rs"), schema::tables(&descriptors, &previous))?;
+    let made_up = |file| protox::compile([file], ["made_up"]);
+    fs::write(
+        out.join("made_up.rs"),
+        schema::tables(&made_up("current.proto")?, &made_up("previous.proto")?),
+    )?;
     // A node recognises a repeated call by the digest of its encoding, so maps in calls must have a fixed order.
     let ordered = [
         ".muster.v1.DiskLimits",

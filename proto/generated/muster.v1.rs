@@ -2341,7 +2341,7 @@ pub struct RehearseBegin {
     /// Paths that may differ, with all below them.
     #[prost(string, repeated, tag = "7")]
     pub ignored: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Reports each script's answer to each case, and makes no comparison. Since protocol 5.
+    /// Reports each script's answer to each case, and makes no comparison.
     #[prost(bool, tag = "8")]
     pub answers_only: bool,
 }
@@ -2381,7 +2381,6 @@ pub mod rehearse_report {
         /// The last one: all was tried.
         #[prost(message, tag = "6")]
         Done(super::RehearsalDone),
-        /// Older nodes do not send it, and older clients skip it.
         #[prost(message, tag = "7")]
         Checks(super::RehearsalChecks),
         /// Only with answers_only.
@@ -3344,7 +3343,7 @@ pub struct GlobalRun {
     pub env: ::prost::alloc::vec::Vec<EnvVariable>,
     #[prost(message, optional, tag = "3")]
     pub policy: ::core::option::Option<HookPolicy>,
-    /// The directories of the job's effects. They run after global-pre.d, or before global-post.d. Since protocol 5.
+    /// The directories of the job's effects. They run after global-pre.d, or before global-post.d.
     #[prost(message, repeated, tag = "4")]
     pub effects: ::prost::alloc::vec::Vec<EffectRun>,
 }
@@ -3417,7 +3416,7 @@ pub struct ListHooksResponse {
     /// Set when hooks_dir itself can't be read.
     #[prost(string, optional, tag = "3")]
     pub failure: ::core::option::Option<::prost::alloc::string::String>,
-    /// The node's GANETI_DATA_DIR; unset by nodes of older versions.
+    /// The node's GANETI_DATA_DIR.
     #[prost(string, optional, tag = "4")]
     pub data_dir: ::core::option::Option<::prost::alloc::string::String>,
     /// The directory of the cluster's set in use, and its digest; unset where there is none.
@@ -3425,7 +3424,7 @@ pub struct ListHooksResponse {
     pub set_dir: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "6")]
     pub set_digest: ::core::option::Option<::prost::alloc::string::String>,
-    /// At most 100; empty from nodes of older versions.
+    /// At most 100.
     #[prost(message, repeated, tag = "7")]
     pub carriage_returns: ::prost::alloc::vec::Vec<CarriageReturn>,
     /// At most 100; empty unless the request has hooks_version.
@@ -4803,7 +4802,7 @@ pub struct HelloRequest {
     /// Whom the node goes by from now on; unset while there is no cluster yet. Only whom it obeys already can say so.
     #[prost(message, optional, tag = "8")]
     pub trust: ::core::option::Option<Trust>,
-    /// The protocols between master and node that the master speaks; unset from release 0.1.0.
+    /// The protocols between master and node that the master speaks.
     #[prost(message, optional, tag = "9")]
     pub protocols: ::core::option::Option<ProtocolRange>,
 }
@@ -4843,7 +4842,7 @@ pub struct HelloResponse {
     /// Digest of the cluster's hook set that it uses; unset where it has none.
     #[prost(string, optional, tag = "7")]
     pub hook_set: ::core::option::Option<::prost::alloc::string::String>,
-    /// The protocols that the node speaks; unset from release 0.1.0.
+    /// The protocols that the node speaks.
     #[prost(message, optional, tag = "8")]
     pub protocols: ::core::option::Option<ProtocolRange>,
 }
@@ -4858,7 +4857,7 @@ pub struct MasterDaemon {
     pub key: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub port: u32,
-    /// Its release; empty where the node daemon is of release 0.1.0.
+    /// Its release.
     #[prost(string, tag = "4")]
     pub version: ::prost::alloc::string::String,
 }
@@ -4962,8 +4961,7 @@ pub struct GuestState {
     /// Copies that follow its disks, or did until it ended.
     #[prost(message, repeated, tag = "6")]
     pub mirrors: ::prost::alloc::vec::Vec<MirrorState>,
-    /// Its specification as an encoded Guest, which the master decodes only on demand, without SSH keys and user data; empty
-    /// in protocol 2.
+    /// Its specification as an encoded Guest, which the master decodes only on demand, without SSH keys and user data.
     #[prost(bytes = "vec", tag = "7")]
     pub spec: ::prost::alloc::vec::Vec<u8>,
     /// ADDRESS:PORT of the VNC server that vnc_bind_address opens; empty without one.
@@ -5148,7 +5146,7 @@ pub struct NodeState {
     #[prost(string, repeated, tag = "20")]
     pub served_copies: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Numbers the states of a daemon's life by when their gathering began: of two that come on one connection the higher one
-    /// is newer, whichever comes last. 0 from an older daemon.
+    /// is newer, whichever comes last.
     #[prost(uint64, tag = "21")]
     pub number: u64,
     /// Templates of which it can keep disks.
@@ -5172,33 +5170,33 @@ pub struct NodeState {
     /// The write guards that it holds, also of guests that are down.
     #[prost(message, repeated, tag = "35")]
     pub guards: ::prost::alloc::vec::Vec<GuardReport>,
-    /// The kernel's ID of the current boot; empty in protocol 2.
+    /// The kernel's ID of the current boot.
     #[prost(string, tag = "36")]
     pub boot_id: ::prost::alloc::string::String,
-    /// The node daemon's background tasks; empty before release 0.3.0.
+    /// The node daemon's background tasks.
     #[prost(message, repeated, tag = "37")]
     pub tasks: ::prost::alloc::vec::Vec<TaskState>,
     /// An encoded HostCpu, which the master decodes only when it changes; empty until the node has asked its QEMU.
     #[prost(bytes = "vec", tag = "38")]
     pub cpu: ::prost::alloc::vec::Vec<u8>,
-    /// Unset on a node that only runs hooks, and before release 0.3.0.
+    /// Unset on a node that only runs hooks.
     #[prost(message, optional, tag = "39")]
     pub load: ::core::option::Option<NodeLoad>,
     /// Why the spoof filter of running guests could not be restored.
     #[prost(string, optional, tag = "40")]
     pub spoof_filter_error: ::core::option::Option<::prost::alloc::string::String>,
-    /// Unset if it has no such certificate, and before release 0.4.0.
+    /// Unset if it has no such certificate.
     #[prost(message, optional, tag = "41")]
     pub certificate: ::core::option::Option<CertificateDates>,
     #[prost(message, optional, tag = "42")]
     pub data_certificate: ::core::option::Option<CertificateDates>,
-    /// The directories that Muster fills on this host; empty before release 0.4.0.
+    /// The directories that Muster fills on this host.
     #[prost(message, repeated, tag = "43")]
     pub directories: ::prost::alloc::vec::Vec<DirectorySpace>,
     /// The size of the store of the master daemon on this host; 0 if there is none.
     #[prost(uint64, tag = "44")]
     pub store_bytes: u64,
-    /// Unset on a node that only runs hooks, and before release 0.4.0.
+    /// Unset on a node that only runs hooks.
     #[prost(message, optional, tag = "45")]
     pub firewall: ::core::option::Option<FirewallState>,
 }
@@ -6513,9 +6511,6 @@ pub struct BackupEnd {
     pub jobs: u64,
     #[prost(uint64, tag = "7")]
     pub archived_jobs: u64,
-    /// The directory in which the master keeps the certificate authority, which is not in the backup. ExportKeys saves it.
-    #[prost(string, tag = "8")]
-    pub ca_directory: ::prost::alloc::string::String,
 }
 /// Generated client implementations.
 pub mod backup_service_client {
@@ -7835,7 +7830,6 @@ pub struct RemoteTakeOver {
     #[prost(uint64, tag = "6")]
     pub now_ms: u64,
 }
-/// Take-overs, claims, recorded uploads, verified uploads and batches need protocol 5.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemoteTask {
     #[prost(oneof = "remote_task::Task", tags = "1, 2, 3, 4, 5, 6")]
@@ -7932,7 +7926,7 @@ pub struct QueryRemoteRequest {
     /// Lists only the newest backup of each owner.
     #[prost(bool, tag = "6")]
     pub newest_only: bool,
-    /// As in ListRemoteBackupsRequest, but without a size a long list is refused. Release 0.3.0 ignores both.
+    /// As in ListRemoteBackupsRequest, but a listing needs a size.
     #[prost(uint32, tag = "7")]
     pub page_size: u32,
     #[prost(string, tag = "8")]
@@ -8047,7 +8041,6 @@ pub mod volume_call {
         MoveCommit(super::DiskMove),
         #[prost(message, tag = "12")]
         MoveAbort(super::DiskMove),
-        /// The rest is since protocol 5.
         #[prost(message, tag = "13")]
         Trim(super::GuestTrim),
         #[prost(message, tag = "14")]
@@ -8367,7 +8360,7 @@ pub struct DiskUpdate {
     #[prost(message, optional, tag = "4")]
     pub segments: ::core::option::Option<Segments>,
 }
-/// A call about snapshots, backup generations or, since protocol 5, standby instances.
+/// A call about snapshots, backup generations or standby instances.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupCall {
     #[prost(
@@ -8543,7 +8536,7 @@ pub mod backup_call {
         ForgetStandby(ForgetStandby),
     }
 }
-/// An image that a backup or a restore transfers. Since protocol 4, parent_mib is the disk's size in the parent generation if
+/// An image that a backup or a restore transfers. parent_mib is the disk's size in the parent generation if
 /// it has grown since, and 0 if it has no predecessor there.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupImage {
@@ -9220,7 +9213,7 @@ pub mod node_backup_file_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The master's call to the node that reads the backup. Since protocol 5.
+    /// The master's call to the node that reads the backup.
     #[derive(Debug, Clone)]
     pub struct NodeBackupFileServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -9351,7 +9344,7 @@ pub mod node_backup_file_service_server {
             request: tonic::Request<super::ReadBackupFilesRequest>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<Self::ReadStream>, tonic::Status>> + std::marker::Send;
     }
-    /// The master's call to the node that reads the backup. Since protocol 5.
+    /// The master's call to the node that reads the backup.
     #[derive(Debug)]
     pub struct NodeBackupFileServiceServer<T> {
         inner: Arc<T>,
@@ -13733,7 +13726,7 @@ pub struct DisksReplace {
     /// The primary's files are made anew, from the copies, instead of the copies.
     #[prost(bool, tag = "3")]
     pub on_primary: bool,
-    /// Repairs only the replicas that are not in sync. A master before 0.3.0 ignores this, and replaces all.
+    /// Repairs only the replicas that are not in sync.
     #[prost(bool, tag = "4")]
     pub auto: bool,
     #[prost(message, optional, tag = "50")]
@@ -13959,7 +13952,7 @@ pub struct InstanceMigrate {
 pub struct MirrorsSettle {
     #[prost(string, tag = "1")]
     pub instance: ::prost::alloc::string::String,
-    /// First waits for running resyncs, and fails unless all replicas get in sync. Since 0.4.0.
+    /// First waits for running resyncs, and fails unless all replicas get in sync.
     #[prost(bool, tag = "2")]
     pub wait: bool,
 }
@@ -14998,7 +14991,7 @@ pub mod operation_service_client {
                 .insert(GrpcMethod::new("muster.v1.OperationService", "Submit"));
             self.inner.unary(req, path, codec).await
         }
-        /// Says what a job would do if it were submitted now. It asks no node and no hook, and creates no job. Since 0.4.0.
+        /// Says what a job would do if it were submitted now. It asks no node and no hook, and creates no job.
         pub async fn preview(
             &mut self,
             request: impl tonic::IntoRequest<super::SubmitRequest>,
@@ -15043,7 +15036,7 @@ pub mod operation_service_server {
             &self,
             request: tonic::Request<super::SubmitRequest>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>> + std::marker::Send;
-        /// Says what a job would do if it were submitted now. It asks no node and no hook, and creates no job. Since 0.4.0.
+        /// Says what a job would do if it were submitted now. It asks no node and no hook, and creates no job.
         fn preview(
             &self,
             request: tonic::Request<super::SubmitRequest>,
@@ -15411,7 +15404,7 @@ pub struct DiskCreate {
     pub disk_uuid: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub size_mib: u64,
-    /// The storage pool: file or sharedfile. Protocol 2 sends a disk template.
+    /// The name of the storage pool.
     #[prost(string, tag = "3")]
     pub disk_template: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "4")]
@@ -15495,7 +15488,6 @@ pub mod hotplug {
         /// The NIC's UUID.
         #[prost(string, tag = "7")]
         UnplugNic(::prost::alloc::string::String),
-        /// The others exist since protocol 4.
         #[prost(message, tag = "8")]
         DiskLimits(super::DiskLimits),
         /// The amounts to which the guest grows.
@@ -15506,7 +15498,6 @@ pub mod hotplug {
         /// The memory that its balloon leaves it.
         #[prost(uint64, tag = "11")]
         BalloonMib(u64),
-        /// Since protocol 5.
         #[prost(message, tag = "12")]
         Cdrom(super::GuestMedium),
     }
@@ -15541,7 +15532,10 @@ pub struct PlugNic {
     #[prost(message, optional, tag = "2")]
     pub nic: ::core::option::Option<GuestNic>,
 }
-/// The specification of a guest. Protocol 2 has only the fields below 20, which protocol 3 still sets.
+/// The specification of a guest.
+///
+/// No node acts on memory_mib, vcpus, ip, mac, accel and nic. A call sets them because a node of 0.4.0 hashes them to recognise
+/// a repeat.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Guest {
     #[prost(string, tag = "1")]
@@ -15572,7 +15566,7 @@ pub struct Guest {
     /// Grows each time that the instance changes its primary.
     #[prost(uint64, tag = "12")]
     pub generation: u64,
-    /// Number of root ports; 0 in protocol 2.
+    /// Number of root ports.
     #[prost(uint32, tag = "20")]
     pub ports: u32,
     /// Without the parameters that have their built-in value. A node refuses a name that it does not know.
@@ -15637,10 +15631,10 @@ pub struct GuestLayout {
     /// The root ports that have an I/O window.
     #[prost(uint32, repeated, tag = "2")]
     pub io_ports: ::prost::alloc::vec::Vec<u32>,
-    /// The memory modules that were added, by slot. Since protocol 4.
+    /// The memory modules that were added, by slot.
     #[prost(uint64, repeated, tag = "3")]
     pub dimms_mib: ::prost::alloc::vec::Vec<u64>,
-    /// The CD-ROM drives whose media were changed. Since protocol 5.
+    /// The CD-ROM drives whose media were changed.
     #[prost(message, repeated, tag = "4")]
     pub media: ::prost::alloc::vec::Vec<GuestMedium>,
 }
@@ -15658,7 +15652,7 @@ pub struct GuestPlacement {
     /// Whether a NIC uses vhost-net.
     #[prost(bool, tag = "4")]
     pub vhost: bool,
-    /// The MTU that a NIC announces to the guest. Since protocol 4.
+    /// The MTU that a NIC announces to the guest.
     #[prost(uint32, optional, tag = "5")]
     pub mtu: ::core::option::Option<u32>,
 }
@@ -15840,7 +15834,7 @@ pub struct OsVerify {
     #[prost(message, optional, tag = "3")]
     pub context: ::core::option::Option<OsContext>,
 }
-/// The inputs of an OS definition that the node must not save. Unset in protocol 2.
+/// The inputs of an OS definition that the node must not save.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OsContext {
     /// The uploaded image that takes the place of a definition.
@@ -15887,7 +15881,7 @@ pub struct ImagePublish {
     #[prost(message, optional, tag = "2")]
     pub image: ::core::option::Option<OsImage>,
 }
-/// Makes a qcow2 image of a disk whose guest is down. The file may have the image's file_bytes. Since protocol 5.
+/// Makes a qcow2 image of a disk whose guest is down. The file may have the image's file_bytes.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageCapture {
     #[prost(string, tag = "1")]
@@ -15991,7 +15985,7 @@ pub mod mirror_call {
         Await(super::MirrorsAwait),
     }
 }
-/// Waits until running mirrors are in sync. Since protocol 5.
+/// Waits until running mirrors are in sync.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MirrorsAwait {
     #[prost(string, tag = "1")]
@@ -16073,7 +16067,7 @@ pub struct MirrorsTrust {
     pub instance_uuid: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "2")]
     pub copy_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// In the order of the copies: the disk of each. None from an earlier version.
+    /// In the order of the copies: the disk of each.
     #[prost(string, repeated, tag = "3")]
     pub disk_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -16188,7 +16182,7 @@ pub struct MigrateStandby {
     #[prost(message, optional, tag = "5")]
     pub guard: ::core::option::Option<WriteGuard>,
 }
-/// The source's information for the target. Since protocol 4.
+/// The source's information for the target.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MigrateOffer {
     /// The features of the guest's CPU, by QEMU's names.
@@ -16339,9 +16333,6 @@ pub struct Output {
     /// MirrorsClean: copies that are the same as their disks, which is more than to miss no write.
     #[prost(string, repeated, tag = "4")]
     pub same_uuids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// MigrateMachine, for masters of protocol 2: by the instance's uuid.
-    #[prost(map = "string, message", tag = "5")]
-    pub machines: ::std::collections::HashMap<::prost::alloc::string::String, Machine>,
     /// MigrateMachine: the specification of the running guest.
     #[prost(message, optional, tag = "6")]
     pub running: ::core::option::Option<Guest>,
@@ -16390,20 +16381,6 @@ pub struct Output {
     /// PatternWrite: the median time of a small write and a flush.
     #[prost(uint64, optional, tag = "25")]
     pub flush_us: ::core::option::Option<u64>,
-}
-/// What a guest was started with.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Machine {
-    #[prost(uint64, tag = "1")]
-    pub memory_mib: u64,
-    #[prost(uint32, tag = "2")]
-    pub vcpus: u32,
-    /// kvm or tcg; empty where the node does not know.
-    #[prost(string, tag = "3")]
-    pub accel: ::prost::alloc::string::String,
-    /// none, user or bridge:NAME; empty where the node does not know.
-    #[prost(string, tag = "4")]
-    pub nic: ::prost::alloc::string::String,
 }
 /// Where an image is.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -17396,7 +17373,7 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "ReadManifest"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the plain exports and the generations in the export directory. Since protocol 4.
+        /// Lists the plain exports and the generations in the export directory.
         pub async fn list_backups(
             &mut self,
             request: impl tonic::IntoRequest<super::ListBackupsRequest>,
@@ -17421,7 +17398,7 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "ListBackups"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the backups on a remote, or reads the record of one. Since protocol 4.
+        /// Lists the backups on a remote, or reads the record of one.
         pub async fn query_remote(
             &mut self,
             request: impl tonic::IntoRequest<super::QueryRemoteRequest>,
@@ -17446,7 +17423,7 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "QueryRemote"));
             self.inner.unary(req, path, codec).await
         }
-        /// Receives a configuration backup for a remote. Since protocol 4.
+        /// Receives a configuration backup for a remote.
         pub async fn stage_configuration(
             &mut self,
             request: impl tonic::IntoRequest<super::StageConfigurationRequest>,
@@ -17638,7 +17615,7 @@ pub mod node_service_server {
             tonic::Response<super::ReadManifestResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Lists the plain exports and the generations in the export directory. Since protocol 4.
+        /// Lists the plain exports and the generations in the export directory.
         fn list_backups(
             &self,
             request: tonic::Request<super::ListBackupsRequest>,
@@ -17646,7 +17623,7 @@ pub mod node_service_server {
             tonic::Response<super::ListBackupsResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Lists the backups on a remote, or reads the record of one. Since protocol 4.
+        /// Lists the backups on a remote, or reads the record of one.
         fn query_remote(
             &self,
             request: tonic::Request<super::QueryRemoteRequest>,
@@ -17654,7 +17631,7 @@ pub mod node_service_server {
             tonic::Response<super::QueryRemoteResponse>,
             tonic::Status,
         >> + std::marker::Send;
-        /// Receives a configuration backup for a remote. Since protocol 4.
+        /// Receives a configuration backup for a remote.
         fn stage_configuration(
             &self,
             request: tonic::Request<super::StageConfigurationRequest>,
@@ -19282,9 +19259,6 @@ pub struct ClusterInfo {
     pub ca_digest: ::prost::alloc::string::String,
     #[prost(int64, tag = "11")]
     pub ca_days: i64,
-    /// Never set: a former master passes requests on, or names the master in its error.
-    #[prost(string, optional, tag = "12")]
-    pub successor: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, tag = "13")]
     pub data_dir: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "14")]
@@ -19380,9 +19354,16 @@ pub struct ClusterInfo {
     /// The caller has roles only in projects. caller_role is the highest of them, and what concerns the hosts is unset.
     #[prost(bool, tag = "95")]
     pub caller_confined: bool,
-    /// The retention of history and the scheduled checks. Empty before 0.4.0.
+    /// The retention of history and the scheduled checks.
     #[prost(message, repeated, tag = "96")]
     pub upkeep: ::prost::alloc::vec::Vec<Parameter>,
+    /// The cluster's level: 6 once every host has run 0.5.0, and 5 until then. A master of 0.4.0 leaves it unset, and ignores
+    /// the fields of a request that it does not know.
+    #[prost(uint32, tag = "98")]
+    pub level: u32,
+    /// The hosts that keep the level from being raised.
+    #[prost(string, repeated, tag = "99")]
+    pub hosts_to_upgrade: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The progress of gnt-cluster roll.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -19849,7 +19830,7 @@ pub struct MirrorInfo {
     #[prost(string, tag = "9")]
     pub volume: ::prost::alloc::string::String,
 }
-/// An export must match every field that is set. A master before 0.4.0 knows only `nodes`, and returns all in one response.
+/// An export must match every field that is set.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListExportsRequest {
     /// Only those on these nodes.
@@ -19909,10 +19890,10 @@ pub struct ExportInfo {
     pub missing: bool,
     #[prost(string, tag = "13")]
     pub project: ::prost::alloc::string::String,
-    /// Orders the backups of one owner, whatever the clocks said; with the generation's number for equal ones. 0 before 0.4.0.
+    /// Orders the backups of one owner, whatever the clocks said; with the generation's number for equal ones. 0 in a backup from before 0.4.0.
     #[prost(uint64, tag = "14")]
     pub sequence: u64,
-    /// sound, partly-blank, blank, damaged or missing; empty before 0.4.0. A blank disk had been recreated, and was still empty.
+    /// sound, partly-blank, blank, damaged or missing. A blank disk had been recreated, and was still empty.
     #[prost(string, tag = "15")]
     pub state: ::prost::alloc::string::String,
 }
@@ -25498,7 +25479,7 @@ pub mod hook_runs_service_client {
             self.inner.streaming(req, path, codec).await
         }
         /// Plans the automatic recovery from the loss of a node on a copy of the configuration, and runs its guards in the sandbox.
-        /// It changes nothing. Since 0.4.0.
+        /// It changes nothing.
         pub async fn rehearse_loss(
             &mut self,
             request: impl tonic::IntoRequest<super::RehearseLossRequest>,
@@ -25580,7 +25561,7 @@ pub mod hook_runs_service_server {
             request: tonic::Request<tonic::Streaming<super::RehearseInput>>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RehearseStream>, tonic::Status>> + std::marker::Send;
         /// Plans the automatic recovery from the loss of a node on a copy of the configuration, and runs its guards in the sandbox.
-        /// It changes nothing. Since 0.4.0.
+        /// It changes nothing.
         fn rehearse_loss(
             &self,
             request: tonic::Request<super::RehearseLossRequest>,
@@ -25941,7 +25922,7 @@ pub struct GetJobRequest {
     #[prost(uint64, tag = "1")]
     pub id: u64,
 }
-/// A job must match every field that is set. A master before 0.4.0 knows only `active`, and returns all in one response.
+/// A job must match every field that is set.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListJobsRequest {
     /// Only those that are not finished.
@@ -26066,7 +26047,7 @@ pub struct JobError {
     /// Every node and script that denied.
     #[prost(message, repeated, tag = "3")]
     pub objections: ::prost::alloc::vec::Vec<Objection>,
-    /// Set for ERROR_KIND_REFUSED since 0.3.0, and for a workflow that a refused child has stopped.
+    /// Set for ERROR_KIND_REFUSED, and for a workflow that a refused child has stopped.
     #[prost(message, optional, tag = "4")]
     pub cause: ::core::option::Option<ErrorCause>,
 }
@@ -26132,9 +26113,6 @@ pub struct FailedUndo {
     /// The same was done since, or need not be done any more.
     #[prost(bool, tag = "4")]
     pub repaired: bool,
-    /// Always equals repaired, which had this name in release 5759b74.
-    #[prost(bool, tag = "5")]
-    pub made_good: bool,
 }
 /// The call of a killed job whose end its node has not confirmed; the job holds its locks until it does.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -27846,7 +27824,7 @@ pub mod master_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The method names HandOver and TakeBack, of release 5759b74, must not be used again.
+    /// The method names HandOver and TakeBack are reserved.
     #[derive(Debug, Clone)]
     pub struct MasterServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -28087,7 +28065,7 @@ pub mod master_service_server {
             tonic::Status,
         >> + std::marker::Send;
     }
-    /// The method names HandOver and TakeBack, of release 5759b74, must not be used again.
+    /// The method names HandOver and TakeBack are reserved.
     #[derive(Debug)]
     pub struct MasterServiceServer<T> {
         inner: Arc<T>,

@@ -39,7 +39,7 @@ mod tests;
 
 pub use self::{
     log_file::LogError,
-    machine::{Machine, StoreCopy},
+    machine::{Formats, Machine, StoreCopy},
     recover::{first_position, forget_log, recover},
     replica::{CommitError, Replica, ReplicaError},
     state::{Member, State},

@@ -1,13 +1,23 @@
 //! The traits that a member's owner implements: the store to which entries are applied.
 
-use std::{io, path::Path};
+use std::{io, ops::RangeInclusive, path::Path};
+
+use muster_host::ClusterLevel;
+
+/// The formats of a store's entries and copies.
+#[derive(Debug, Clone)]
+pub struct Formats {
+    /// Those of the members that this member works with.
+    pub accepted: RangeInclusive<u32>,
+    /// The newest that this member may be sending. Its owner raises it before it commits an entry of a newer format.
+    pub sent: ClusterLevel,
+}
 
 /// The state machine to which the log is applied. Called by one thread at a time; may block.
 ///
 /// After any error the member ends, and [`State::failed`](crate::State::failed) tells why.
 pub trait Machine: Send + 'static {
-    /// The format of the entries and copies that this member makes. The store must also take those of all lower formats.
-    fn format(&self) -> u32;
+    fn formats(&self) -> Formats;
 
     /// As given to the last `apply` or `install` that the store still has; `None` if there was none. A loss of power may take
     /// back what was applied since the last `snapshot`, and a crash what came within the last moment: it is applied again from the

@@ -26,7 +26,7 @@ use crate::{
     leader_contact::LeaderContact,
     log::Log,
     log_file::LogError,
-    machine::Machine,
+    machine::{Formats, Machine},
     snapshot_files::SnapshotFiles,
     state::{self, State},
     store::{Raft, StateMachine, Store},
@@ -93,8 +93,7 @@ pub struct Replica(pub(crate) Arc<Inner>);
 
 pub(crate) struct Inner {
     pub(crate) id: Uuid,
-    /// The format of the store.
-    pub(crate) format: u32,
+    pub(crate) formats: Formats,
     pub(crate) raft: Raft,
     pub(crate) state: watch::Receiver<State>,
     /// Members are added and removed by one task at a time.
@@ -146,13 +145,13 @@ impl Replica {
     ) -> Result<Self, ReplicaError> {
         let log = Log::open(&directory.join(LOG_FILE))?;
         let copies = SnapshotFiles::new(directory).map_err(files("remove old snapshots of the store"))?;
-        let (id, format) = (log.id(), machine.format());
+        let (id, formats) = (log.id(), machine.formats());
         let store = Store::new(machine);
         let state_machine =
             StateMachine::new(store.clone(), copies.clone()).map_err(files("read the store's position"))?;
         let (sender, state) = watch::channel(State::default());
         let settings = settings().validate().map_err(refused("apply the Raft settings"))?;
-        let network = Network { format, wire: wire.clone(), copies: copies.clone() };
+        let network = Network { format: formats.sent.clone(), wire: wire.clone(), copies: copies.clone() };
         let raft = Raft::new(MemberId(id), Arc::new(settings), network, log.clone(), state_machine);
         let raft = raft.await.map_err(refused("start the member"))?;
         // The metrics are empty until the library's task has begun: it has when it answers.
@@ -166,7 +165,7 @@ impl Replica {
         let member = Arc::downgrade(&running);
         let inner = Arc::new(Inner {
             id,
-            format,
+            formats,
             raft,
             state,
             change: Mutex::default(),
@@ -202,7 +201,7 @@ impl Replica {
     /// A message from another member; the caller has checked who sends it.
     pub async fn receive(&self, message: &[u8]) -> io::Result<Vec<u8>> {
         let on_append = || lock(&self.0.leader_contact).hear(std::time::Instant::now());
-        wire::answer(&self.0.raft, self.0.format, message, on_append).await
+        wire::answer(&self.0.raft, &self.0.formats, message, on_append).await
     }
 
     /// Returns the time at which this process last followed another member as the leader.
@@ -212,7 +211,7 @@ impl Replica {
 
     /// A copy of the store from another member. The file may be gone afterwards.
     pub async fn receive_copy(&self, message: &[u8], file: &Path) -> io::Result<Vec<u8>> {
-        wire::answer_copy(&self.0.raft, self.0.format, message, file).await
+        wire::answer_copy(&self.0.raft, &self.0.formats, message, file).await
     }
 
     /// Returns when the entry is on the disks of a majority, if this member leads in `term`. After any error nobody knows whether

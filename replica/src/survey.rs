@@ -34,7 +34,7 @@ impl Replica {
                 (member, timeout(ANSWER_LIMIT, answer).await.ok())
             }))
         };
-        let (answers, in_own_format) = tokio::join!(ask(None), ask(Some(self.0.format)));
+        let (answers, in_own_format) = tokio::join!(ask(None), ask(Some(self.0.formats.sent.number())));
         let refused = answers
             .iter()
             .zip(&in_own_format)

@@ -1,12 +1,12 @@
 //! Messages between members: their encoding, the connection that each uses, and their timeouts.
 //!
-//! A request carries its sender's store format. A member answers older members and refuses newer ones, so it never gets an entry
-//! or a copy that it can't read. An upgraded member therefore follows an old leader, but leads only with a majority of upgraded
-//! voters. To Raft the refusals are lost messages: they can delay a commit, but never undo one.
+//! A request carries its sender's store format. A member refuses a format that it does not support, so it never gets an entry or a
+//! copy that it can't read. Once a leader has raised the format, it therefore needs a majority of upgraded voters. To Raft the
+//! refusals are lost messages: they can delay a commit, but never undo one.
 
 use std::{future::Future, io, path::Path, sync::Arc, time::Duration};
 
-use muster_host::NewerFormat;
+use muster_host::{ClusterLevel, NewerFormat, VERSION};
 use openraft::{
     OptionalSend, RaftNetworkFactory, RaftNetworkV2,
     errors::{NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable},
@@ -22,6 +22,7 @@ use crate::{
     encoding::{
         AppendResponse, Candidacy, Encoded, Message, after_version, decode, encode, encode_versioned, take,
     },
+    machine::Formats,
     snapshot_files::SnapshotFiles,
     store::{Raft, Snapshot, SnapshotSource},
     types::{Contact, LogId, MemberId, SnapshotMeta, Types, Vote},
@@ -64,13 +65,20 @@ pub(crate) fn request<T: Encoded>(format: u32, message: T) -> Vec<u8> {
     encode_versioned(&(format, message))
 }
 
-/// Decodes a request, unless it is of a member with a newer encoding or store format.
-fn accept<T: Encoded>(format: u32, bytes: &[u8]) -> io::Result<T> {
-    let what = "the message of another master candidate";
-    let Some(bytes) = after_version(what, bytes)? else { return decode(bytes) };
-    let (theirs, rest) = take(bytes)?;
-    NewerFormat::check("the store of the calling master candidate", theirs, format)
-        .map_err(io::Error::other)?;
+/// Decodes a request, unless it is of a member with a newer encoding or an unsupported store format.
+fn accept<T: Encoded>(formats: &Formats, bytes: &[u8]) -> io::Result<T> {
+    let what = "the store of the calling master candidate";
+    let (theirs, rest) = match after_version("the message of another master candidate", bytes)? {
+        Some(bytes) => take(bytes)?,
+        None => (0, bytes),
+    };
+    let (oldest, newest) = (*formats.accepted.start(), *formats.accepted.end());
+    NewerFormat::check(what, theirs, newest).map_err(io::Error::other)?;
+    if theirs < oldest {
+        return Err(io::Error::other(format!(
+            "{what} is older than format {oldest}, which Muster {VERSION} needs: upgrade that host"
+        )));
+    }
     decode(rest)
 }
 
@@ -102,11 +110,16 @@ pub(crate) async fn last_entry_of(
 /// Answers another member's message.
 pub(crate) async fn answer(
     raft: &Raft,
-    format: u32,
+    formats: &Formats,
     message: &[u8],
     on_append: impl FnOnce(),
 ) -> io::Result<Vec<u8>> {
-    Ok(match accept(format, message)? {
+    let message = match decode(message) {
+        // The question of `last_entry_of` changes nothing, so it needs no format.
+        Ok(question @ Message::PreVote(_)) => question,
+        Ok(_) | Err(_) => accept(formats, message)?,
+    };
+    Ok(match message {
         Message::Append(request) => {
             on_append();
             answer_of(raft.append_entries(request).await.map(AppendResponse::from))
@@ -127,11 +140,11 @@ async fn vote(raft: &Raft, candidacy: Candidacy) -> Result<VoteResponse<Types>, 
 
 pub(crate) async fn answer_copy(
     raft: &Raft,
-    format: u32,
+    formats: &Formats,
     message: &[u8],
     file: &Path,
 ) -> io::Result<Vec<u8>> {
-    let (vote, meta): (Vote, SnapshotMeta) = accept(format, message)?;
+    let (vote, meta): (Vote, SnapshotMeta) = accept(formats, message)?;
     let snapshot = Snapshot { meta, snapshot: SnapshotSource::Received(file.to_owned()) };
     Ok(answer_of(raft.install_full_snapshot(vote, snapshot).await))
 }
@@ -139,7 +152,7 @@ pub(crate) async fn answer_copy(
 /// The factory of links to the other members.
 pub(crate) struct Network {
     /// The format of this member's store.
-    pub(crate) format: u32,
+    pub(crate) format: ClusterLevel,
     pub(crate) wire: Arc<dyn Wire>,
     pub(crate) copies: SnapshotFiles,
 }
@@ -148,7 +161,7 @@ impl RaftNetworkFactory<Types> for Network {
     type Network = MemberLink;
 
     async fn new_client(&mut self, MemberId(to): MemberId, contact: &Contact) -> MemberLink {
-        let (format, contact) = (self.format, contact.clone());
+        let (format, contact) = (self.format.clone(), contact.clone());
         MemberLink { to, format, contact, wire: self.wire.clone(), copies: self.copies.clone() }
     }
 }
@@ -156,7 +169,7 @@ impl RaftNetworkFactory<Types> for Network {
 /// The link to one member. The library makes a new one when the member's contact changes.
 pub(crate) struct MemberLink {
     to: Uuid,
-    format: u32,
+    format: ClusterLevel,
     contact: Contact,
     wire: Arc<dyn Wire>,
     copies: SnapshotFiles,
@@ -178,7 +191,7 @@ impl MemberLink {
     ) -> Result<T, RPCError<Types>> {
         let answer = tokio::time::timeout(
             limit,
-            self.wire.send(self.to, &self.contact, lane, request(self.format, message)),
+            self.wire.send(self.to, &self.contact, lane, request(self.format.number(), message)),
         );
         let answer = answer.await.map_err(|elapsed| NetworkError::new(&elapsed))?;
         answer.and_then(|answer| decode_answer(&answer)).map_err(|error| error_of(&error))
@@ -189,9 +202,9 @@ impl MemberLink {
             return Err(io::Error::other("cannot forward a received snapshot"));
         };
         // An older member would refuse the copy only after receiving all of it, again and again.
-        last_entry_of(&*self.wire, (self.to, &self.contact), Some(self.format)).await?;
+        last_entry_of(&*self.wire, (self.to, &self.contact), Some(self.format.number())).await?;
         let file = self.copies.write(copy).await?;
-        let message = request(self.format, (vote, snapshot.meta));
+        let message = request(self.format.number(), (vote, snapshot.meta));
         let answer = self.wire.send_copy(self.to, &self.contact, message, file.path()).await?;
         decode_answer(&answer)
     }

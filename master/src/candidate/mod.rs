@@ -38,7 +38,8 @@ use std::{
 
 use muster_core::{model::Node, names::NodeName};
 use muster_host::{
-    Config, FileError, MEMBER_FILE, VERSION, lock, remove_file_durably, remove_old_state, wall_clock_ms,
+    ClusterLevel, Config, FileError, Level, MEMBER_FILE, VERSION, lock, remove_file_durably,
+    remove_old_state, wall_clock_ms,
 };
 use muster_proto::transport::{Admission, Certificate, Fingerprint, IdentityKind, NotAdmitted, Role};
 use muster_replica::{CommitError, Contact, Replica, State};
@@ -119,6 +120,8 @@ pub struct Candidate {
     port: u16,
     state_dir: PathBuf,
     pub(crate) own: OwnKey,
+    /// The format of the store. On the master, it is raised just before the commit that raises that.
+    pub(crate) level: ClusterLevel,
     connections: Arc<wire::Connections>,
     replica: watch::Sender<Option<Replica>>,
     /// Keys of members that invited this one: until it has their list, it knows them by nothing else.
@@ -159,6 +162,7 @@ impl Candidate {
             state_dir: config.state_dir.clone(),
             connections: wire::Connections::new(&own.tls),
             own,
+            level: ClusterLevel::default(),
             replica: watch::Sender::new(None),
             invited: Mutex::default(),
             on_disk: Mutex::default(),
@@ -230,7 +234,7 @@ impl Candidate {
     }
 
     async fn open_replica(&self) -> Result<Replica, StoreError> {
-        let machine = Box::new(StoreMachine::open(&self.store())?);
+        let machine = Box::new(StoreMachine::open(&self.store(), self.level.clone())?);
         self.own.save(&self.directory())?;
         let replica = Replica::open(&self.directory(), machine, self.connections.clone()).await?;
         let member =
@@ -294,6 +298,7 @@ impl Candidate {
         let key = keys::node(&self.name);
         let ip = self.ip_in(first.puts.iter().find(|(put, _)| *put == key).map(|(_, text)| text.as_str()))?;
         let replica = self.open_replica().await?;
+        self.level.raise(Level::CURRENT.number);
         replica.found(self.contact(ip)).await?;
         self.open_store(self.elected().await)
     }
@@ -304,7 +309,7 @@ impl Candidate {
     /// When the file can't be read, or there is no group.
     pub(crate) fn open_store(&self, term: u64) -> Result<ReplicatedStore, StoreError> {
         let replica = self.replica().ok_or(CommitError::NotLeader)?;
-        ReplicatedStore::new(replica, term, &self.store())
+        ReplicatedStore::new(replica, term, self.level.clone(), &self.store())
     }
 
     /// For the store of a master.

@@ -93,7 +93,7 @@ impl Candidate {
     /// Makes this host's copy that of a new group, whose only member is this host. Can be repeated.
     pub(super) async fn make_group(&self) -> Result<(), CandidateError> {
         self.own.save(&self.directory())?;
-        let machine = Box::new(StoreMachine::open(&self.store())?);
+        let machine = Box::new(StoreMachine::open(&self.store(), self.level.clone())?);
         let made = muster_replica::recover(&self.directory(), machine, self.contact(self.ip()?)).await;
         made.map_err(StoreError::from)?;
         Ok(())

@@ -24,7 +24,7 @@ use super::{
 use crate::{
     candidate::{
         self, Candidate,
-        active_routes::{ActiveRoutes, WarningFn},
+        active_routes::{ActiveRoutes, MasterStatus},
         standby::Standby,
         tcp_port::{OpenPort, TcpPort},
     },
@@ -80,7 +80,7 @@ impl Listeners {
         candidate: &Arc<Candidate>,
         stop: &CancellationToken,
     ) -> Result<Self, StartError> {
-        let present = ActiveRoutes::default();
+        let present = ActiveRoutes::new(candidate.level.clone());
         let standby = Standby { candidate: candidate.clone(), present: present.clone() };
         present.set(standby.routes(), None);
         let (common, health) = common_services();
@@ -115,10 +115,10 @@ impl Listeners {
         &self,
         accepted: &Arc<AcceptedCertificates>,
         routes: Routes,
-        trouble: WarningFn,
+        status: MasterStatus,
     ) {
         self.accepted.store(Some(accepted.clone()));
-        self.present.set(routes, Some(trouble));
+        self.present.set(routes, Some(status));
     }
 
     /// Tells who asks for this daemon's health that it serves.

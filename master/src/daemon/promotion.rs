@@ -178,7 +178,7 @@ impl Promotion<'_> {
     ) -> Result<LeaderState, StartError> {
         view.publish_log(&optional_record(records, keys::AUDIT)?);
         let host_facts = Arc::new(HostFactsStore::default());
-        let nodes = NodeRegistry::new(node_settings(self.config, &view, &host_facts));
+        let nodes = NodeRegistry::new(node_settings(self.config, self.candidate, &view, &host_facts));
         let candidate = self.candidate.clone();
         let no_majority = Arc::new(move || candidate.no_majority());
         let (sender, stop) = (commands.clone(), self.stop.clone());
@@ -292,7 +292,12 @@ fn optional_record<T: Serialize + DeserializeOwned + Default>(
 }
 
 /// What the connections to nodes ask of the master, and tell it.
-fn node_settings(config: &Config, view: &Arc<View>, host_facts: &Arc<HostFactsStore>) -> Settings {
+fn node_settings(
+    config: &Config,
+    candidate: &Candidate,
+    view: &Arc<View>,
+    host_facts: &Arc<HostFactsStore>,
+) -> Settings {
     Settings {
         local: config.name.clone(),
         local_socket: config.run_dir.join("node.sock"),
@@ -302,6 +307,7 @@ fn node_settings(config: &Config, view: &Arc<View>, host_facts: &Arc<HostFactsSt
             config.hook_sets_dir().join("current"),
         ],
         limits: Limits::default(),
+        level: candidate.level.clone(),
         view: view.clone(),
         host_told: {
             let (view, facts) = (view.clone(), host_facts.clone());

@@ -25,7 +25,7 @@ use super::{
     upgrade::{self, UpgradeError},
 };
 use crate::{
-    candidate::{Candidate, PARTING_LIMIT, node_membership, standby},
+    candidate::{Candidate, PARTING_LIMIT, active_routes::MasterStatus, node_membership, standby},
     driver::failpoint::Failpoints,
     leader::{hosts::hookset::HookSource, master::Master, state::LeaderState},
     nodes::stale_master::{StaleStore, is_refused},
@@ -174,8 +174,7 @@ impl Daemon<'_> {
             begun => begun?,
         };
         background::start(&master);
-        let trouble = master.term.handle.no_majority.clone();
-        self.doors.become_master(&master.term.accepted, services::routes(&master), trouble);
+        self.doors.become_master(&master.term.accepted, services::routes(&master), status_of(&master.term));
         self.doors.ready().await;
         notify_ready();
         tracing::info!(version = muster_host::VERSION, node = %self.config.name, epoch = master.term.epoch(), "this is the master");
@@ -218,6 +217,11 @@ impl Daemon<'_> {
             } => {}
         }
     }
+}
+
+fn status_of(term: &Arc<LeaderState>) -> MasterStatus {
+    let (trouble, term) = (term.handle.no_majority.clone(), term.clone());
+    MasterStatus { trouble, hosts_to_upgrade: Box::new(move || term.hosts_to_upgrade()) }
 }
 
 /// Returns when this host's node is in a cluster that was not made here.

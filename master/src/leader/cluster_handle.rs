@@ -183,6 +183,7 @@ impl ClusterHandle {
             local_socket: "/nonexistent".into(),
             local_hook_roots: Vec::new(),
             limits: Default::default(),
+            level: Default::default(),
             view: view.clone(),
             host_told: Arc::new(|_, _| {}),
         });

@@ -6,7 +6,7 @@
 //! | `reconcile`, `sessions`, `second_factor`, `failed_logins` | the parts that reconcilers share, such as back-off and submission; logins |
 //! | [`events`], `backups` | the event log, problems and notifications; the records of backups |
 //! | `upkeep_records` | the calendar of history, and the results of scheduled checks |
-//! | [`hosts`] | enrolment, host facts, the hook set, images and the master address |
+//! | [`hosts`] | enrolment, host facts, the hook set, images, the master address and the cluster's level |
 //! | [`guests`] | the status of guests, and their restart, repair and recovery |
 //! | `state`, [`master`] | the structures that own the subsystems above |
 //! | `offsite`, `roll`, `backup_tasks` | the master's part in off-site work and in rolls; the scheduler of backups |

@@ -26,7 +26,7 @@ use super::{
     guests::{recovery::Recovery, watcher::Watcher},
     hosts::{
         enrol::Enrolment, firewalls::Firewalls, hookset::HookSets, host_facts::HostFactsStore,
-        images::Fetches, master_address::AddressManager,
+        images::Fetches, level, master_address::AddressManager,
     },
 };
 use crate::{
@@ -118,6 +118,11 @@ impl LeaderState {
 
     pub(crate) fn hosts(&self) -> Hosts {
         self.host_facts.hosts(&self.handle)
+    }
+
+    /// Names the hosts that keep the cluster's level from being raised.
+    pub(crate) fn hosts_to_upgrade(&self) -> Vec<String> {
+        level::hosts_to_upgrade(&self.handle, &self.candidate)
     }
 
     /// The host that an operation is to add.

@@ -12,12 +12,12 @@ use std::{
 };
 
 use muster_core::names::NodeName;
-use muster_host::{Pace, VERSION, lock};
+use muster_host::{Level, Pace, VERSION, lock};
 use muster_proto::{
     convert::firewall::MESSAGE_BYTES_MAX,
     transport::{
-        CONNECT_LIMIT, ClientTls, ExpectedPeer, FirstByte, Keepalive, PROTOCOLS, PingError, Pins, TlsState,
-        check_protocols, connect_tls_once, connect_unix_once, describe, ping,
+        CONNECT_LIMIT, ClientTls, ExpectedPeer, FirstByte, Keepalive, PingError, Pins, TlsState,
+        check_protocols, connect_tls_once, connect_unix_once, describe, ping, protocols_from,
     },
     v1::{
         self, agent_service_client::AgentServiceClient, hook_service_client::HookServiceClient,
@@ -231,9 +231,12 @@ async fn greeted(
         connect(keepalive, target, own, heard).await?
     };
     let since = Instant::now();
-    let channel =
-        PacedChannel { channel, bytes_per_s: shared.limits().answer_bytes_per_s, node: pace.clone() };
+    let bytes_per_s = shared.limits().answer_bytes_per_s;
+    let mut channel = PacedChannel { channel, bytes_per_s, node: pace.clone(), old_node: None };
     let info = greet(shared, name, &channel).await?;
+    if Level::of_release(&info.version) != Some(Level::CURRENT) {
+        channel.old_node = Some(name.clone());
+    }
     let answered = Mutex::new(Instant::now());
     Ok(Link { channel, info, since, answered, newest_state: AtomicU64::new(0), has_slow_keepalive })
 }
@@ -268,6 +271,7 @@ async fn greet(shared: &Shared, name: &NodeName, channel: &PacedChannel) -> Resu
     let alive = view.alive_on(name);
     let trust = shared.trust.load_full().map(|trust| v1::Trust::clone(&trust));
     let master_key = trust.as_ref().map(|trust| trust.master_key.clone()).unwrap_or_default();
+    let protocols = protocols_from(shared.settings.level.get());
     let request = v1::HelloRequest {
         context: Some(shared.context()),
         version: VERSION.to_owned(),
@@ -277,7 +281,7 @@ async fn greet(shared: &Shared, name: &NodeName, channel: &PacedChannel) -> Resu
         guests: view.generations().into_iter().map(generation).collect(),
         ending_jobs: alive.ending.into_iter().collect(),
         trust,
-        protocols: Some(PROTOCOLS),
+        protocols: Some(protocols),
     };
     let answer = timeout(limit, AgentServiceClient::new(channel.clone()).hello(request)).await;
     let answer = answer
@@ -291,7 +295,7 @@ async fn greet(shared: &Shared, name: &NodeName, channel: &PacedChannel) -> Resu
             Some(_) | None => shared.error(&status).into(),
         })?
         .into_inner();
-    check_protocols("the master", (name.as_str(), &answer.version), answer.protocols)
+    check_protocols(("the master", protocols), (name.as_str(), &answer.version), answer.protocols)
         .map_err(CallError::Incompatible)?;
     // The node read its clock somewhere between question and answer: the middle is the best guess.
     let middle_ms = sent_ms + u64::try_from(sent.elapsed().as_millis() / 2).unwrap_or(0);

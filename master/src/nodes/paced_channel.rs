@@ -1,6 +1,6 @@
 //! A channel that limits the rate at which a node's responses are read. A node that sends endlessly is held back by
 //! flow control, which leaves the master's CPUs free for other work. A message with too many list items fails before it
-//! is decoded.
+//! is decoded. A request fails if the node would ignore a part of it.
 
 use std::{
     pin::Pin,
@@ -11,8 +11,9 @@ use std::{
 
 use futures::future::BoxFuture;
 use http_body::Frame;
-use muster_host::Pace;
-use muster_proto::transport::ListItems;
+use muster_core::names::NodeName;
+use muster_host::{Level, Pace};
+use muster_proto::transport::{ListItems, Verdict, hold_to_level, needs_upgrade};
 use tokio::time::{Sleep, sleep};
 use tonic::{
     Status,
@@ -38,6 +39,8 @@ pub(super) struct PacedChannel {
     pub(super) channel: Channel,
     pub(super) bytes_per_s: u32,
     pub(super) node: Arc<Pace>,
+    /// The node's name, if it runs the previous release.
+    pub(super) old_node: Option<NodeName>,
 }
 
 /// For all connections to one node: neither a new call nor a new connection brings a new burst.
@@ -58,9 +61,15 @@ impl Service<http::Request<Body>> for PacedChannel {
         let (bytes_per_s, node) = (self.bytes_per_s, self.node.clone());
         let is_paced = !WITHOUT_PACE.contains(&request.uri().path());
         let items = ListItems::of_answers(request.uri().path());
+        let (request, verdict) = match self.old_node.clone() {
+            Some(name) => {
+                hold_to_level(request, Level::PREVIOUS, move |part| needs_upgrade(part, &[name.to_string()]))
+            }
+            None => (request, Verdict::default()),
+        };
         let answer = self.channel.call(request);
         Box::pin(async move {
-            let answer = answer.await?;
+            let answer = verdict.apply(answer.await)?;
             if !is_paced {
                 return Ok(answer);
             }

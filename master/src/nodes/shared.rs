@@ -11,7 +11,7 @@ use std::{
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use muster_core::{edit::ConfigPart, model::Cluster, names::NodeName};
-use muster_host::lock;
+use muster_host::{ClusterLevel, lock};
 use muster_proto::{convert::hooks::version_to_wire, transport::TlsState, v1};
 use tokio::{
     runtime::Handle,
@@ -34,6 +34,8 @@ pub struct Settings {
     /// The places of that node's scripts: the default `hooks_dir`, its link to the real one, and its hook set.
     pub local_hook_roots: Vec<PathBuf>,
     pub limits: Limits,
+    /// Nodes below this level are refused.
+    pub level: ClusterLevel,
     /// What nodes are told of jobs, guests and the cluster.
     pub view: Arc<View>,
     /// Told of nodes' states.

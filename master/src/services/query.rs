@@ -104,6 +104,8 @@ impl QueryService for Queries {
             muster_proto::convert::access::role_name(call.who.rights.cluster.or(call.who.rights.highest()));
         info.epoch = self.term.epoch();
         info.version = muster_host::VERSION.to_owned();
+        info.level = self.term.candidate.level.number();
+        info.hosts_to_upgrade = self.term.hosts_to_upgrade();
         info.ca_digest = keys.digest().map(|digest| digest.to_string()).unwrap_or_default();
         info.ca_days = keys.days_left(wall_clock_ms()).unwrap_or(0);
         info.master_key = keys.trust().map(|trust| trust.master_key).unwrap_or_default();

@@ -13,6 +13,8 @@ pub(super) fn cluster(whole: v1::ClusterInfo) -> v1::ClusterInfo {
         master: whole.master,
         serial: whole.serial,
         version: whole.version,
+        level: whole.level,
+        hosts_to_upgrade: whole.hosts_to_upgrade,
         nodes: whole.nodes,
         instances: whole.instances,
         hypervisor: whole.hypervisor,

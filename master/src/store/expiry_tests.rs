@@ -93,8 +93,9 @@ fn a_deletion_from_the_archive_passes_through_the_raft_log() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("cluster.db");
     drop(history(&path));
-    let entry = entry_of(&Batch { purges: vec![keys::job(7), keys::job(2000)], ..Batch::default() });
-    StoreMachine::open(&path).unwrap().apply(&[entry], b"position").unwrap();
+    let entry =
+        entry_of(FORMAT_VERSION, &Batch { purges: vec![keys::job(7), keys::job(2000)], ..Batch::default() });
+    StoreMachine::open(&path, Default::default()).unwrap().apply(&[entry], b"position").unwrap();
     assert_eq!(examine(&path).unwrap().archived, 997);
 }
 

@@ -1,4 +1,6 @@
 //! The store as the Raft state machine: applying the log gives the same contents on every master candidate.
+//!
+//! The first entry of the current format is the commit that raises the cluster's level: each candidate migrates its store there.
 
 use std::{
     io,
@@ -6,17 +8,20 @@ use std::{
     sync::Mutex,
 };
 
-use muster_host::{NewerFormat, lock};
-use muster_replica::{Machine, StoreCopy};
+use muster_host::{ClusterLevel, lock};
+use muster_replica::{Formats, Machine, StoreCopy};
 use rusqlite::{Connection, MAIN_DB};
 
 use super::{
-    batch::{Batch, Records, StoreError},
+    batch::{Batch, StoreError},
+    entry::batch_of,
     files::{make_private, publish, remove_companions, remove_database},
+    format::Meta,
     reader::Reader,
-    sqlite::SqliteStore,
+    rollback_copy,
+    sqlite::{SqliteStore, write_new},
     tables::{self, sqlite_error},
-    upgrade::{FORMAT, FORMAT_FIRST_PURGES, FORMAT_FIRST_RAFT, Format},
+    upgrade::{FORMAT, Format},
 };
 
 /// A store's file, made when the first entry comes.
@@ -24,31 +29,54 @@ pub struct StoreMachine {
     path: PathBuf,
     format: Format,
     store: Option<SqliteStore>,
+    level: ClusterLevel,
 }
 
 impl StoreMachine {
-    pub fn open(path: &Path) -> Result<Self, StoreError> {
-        Self::open_as(path, FORMAT)
+    /// Opens the store. `level` follows its format from now on.
+    pub fn open(path: &Path, level: ClusterLevel) -> Result<Self, StoreError> {
+        Self::open_as(path, FORMAT, level)
     }
 
     /// Opens the store as a program that knows this format does.
-    pub(super) fn open_as(path: &Path, format: Format) -> Result<Self, StoreError> {
+    pub(super) fn open_as(path: &Path, format: Format, level: ClusterLevel) -> Result<Self, StoreError> {
         let there = path.try_exists().map_err(muster_host::failed("check for", path))?;
         let store = there.then(|| SqliteStore::open_as(path, &format)).transpose()?;
-        Ok(Self { path: path.to_owned(), format, store })
+        level.reset(store.as_ref().map_or(format.previous, SqliteStore::format));
+        Ok(Self { path: path.to_owned(), format, store, level })
     }
 
     fn store(&mut self) -> Result<&mut SqliteStore, StoreError> {
         match &mut self.store {
             Some(store) => Ok(store),
-            none => Ok(none.insert(SqliteStore::create(&self.path, &Records::new())?)),
+            none => {
+                // Only the log tells whether the cluster has the current level.
+                write_new(&self.path, Meta::new(self.format.previous), &Batch::default(), None)?;
+                Ok(none.insert(SqliteStore::open_as(&self.path, &self.format)?))
+            }
         }
     }
 
+    /// Applies batches, each of which comes with its format.
+    fn apply_batches(&mut self, batches: Vec<(u32, Batch)>, position: &[u8]) -> Result<(), StoreError> {
+        let (format, path, level) = (self.format, self.path.clone(), self.level.clone());
+        let store = self.store()?;
+        let upgraded = |to: u32, (found, batch)| format.up_to(to).upgrade_batch(found, batch);
+        if let Some(raise) = batches.iter().position(|(found, _)| *found > store.format()) {
+            let before = batches[..raise].iter().map(|batch| upgraded(store.format(), batch.clone()));
+            rollback_copy::keep(store, &path, before.collect::<Result<_, _>>()?);
+            // After a crash, the entries before this one are applied to the migrated store, like any older entries.
+            store.raise(&format)?;
+            level.raise(format.version);
+        }
+        let batches = batches.into_iter().map(|batch| upgraded(store.format(), batch));
+        store.apply(batches.collect::<Result<_, _>>()?, Some(position))
+    }
+
     fn install(&mut self, file: &Path, position: &[u8]) -> Result<(), StoreError> {
-        // The copy of an older leader is migrated by this.
         let mut new = SqliteStore::open_as(file, &self.format)?;
         new.apply(Vec::new(), Some(position))?;
+        self.level.raise(new.format());
         new.close()?;
         if let Some(old) = self.store.take() {
             old.close()?;
@@ -61,50 +89,9 @@ impl StoreMachine {
     }
 }
 
-/// Precedes an entry's format. An entry of release 8560023 begins with its size instead, which is never this large.
-const ENTRY_MAGIC: [u8; 4] = [0xff; 4];
-
-/// Encodes a batch for the log: its format, then the batch, compressed. Each entry is written twice on each member, and sent to the
-/// others.
-pub fn entry_of(batch: &Batch) -> Vec<u8> {
-    let batch = match &batch.purges[..] {
-        [] => postcard::to_vec(batch),
-        purges => postcard::to_vec(&(batch, purges)),
-    };
-    let batch = batch.expect("plain data can be encoded");
-    [&ENTRY_MAGIC[..], &FORMAT.version.to_le_bytes(), &lz4_flex::block::compress_prepend_size(&batch)]
-        .concat()
-}
-
-/// Decodes an entry, and migrates that of an older leader to `format`.
-fn batch_of(entry: &[u8], format: &Format) -> io::Result<Batch> {
-    let (found, entry) = match entry.strip_prefix(&ENTRY_MAGIC).and_then(<[u8]>::split_first_chunk) {
-        Some((found, rest)) => (u32::from_le_bytes(*found), rest),
-        None => (FORMAT_FIRST_RAFT, entry),
-    };
-    NewerFormat::check("an entry of the Raft log", found, format.version).map_err(io::Error::other)?;
-    let damaged = |error: &dyn std::fmt::Debug| {
-        io::Error::other(format!("an entry of the Raft log is damaged: {error:?}"))
-    };
-    let bytes = lz4_flex::block::decompress_size_prepended(entry).map_err(|error| damaged(&error))?;
-    let (mut batch, rest): (Batch, _) = postcard::take_from_bytes(&bytes).map_err(|error| damaged(&error))?;
-    if !rest.is_empty() {
-        batch.purges = match postcard::take_from_bytes::<Vec<String>>(rest) {
-            Ok((purges, [])) if found >= FORMAT_FIRST_PURGES && !purges.is_empty() => purges,
-            Ok(_) | Err(_) => {
-                let count = rest.len();
-                return Err(io::Error::other(format!(
-                    "{count} unknown bytes follow an entry of the Raft log"
-                )));
-            }
-        };
-    }
-    format.upgrade_batch(found, batch).map_err(io::Error::other)
-}
-
 impl Machine for StoreMachine {
-    fn format(&self) -> u32 {
-        self.format.version
+    fn formats(&self) -> Formats {
+        Formats { accepted: self.format.previous..=self.format.version, sent: self.level.clone() }
     }
 
     fn position(&mut self) -> io::Result<Option<Vec<u8>>> {
@@ -114,9 +101,11 @@ impl Machine for StoreMachine {
     }
 
     fn apply(&mut self, entries: &[Vec<u8>], position: &[u8]) -> io::Result<()> {
-        let batches =
-            entries.iter().map(|entry| batch_of(entry, &self.format)).collect::<Result<Vec<_>, _>>()?;
-        self.store().and_then(|store| store.apply(batches, Some(position))).map_err(io::Error::other)
+        let batches = entries
+            .iter()
+            .map(|entry| batch_of(entry, self.format.version))
+            .collect::<Result<Vec<_>, _>>()?;
+        self.apply_batches(batches, position).map_err(io::Error::other)
     }
 
     fn snapshot(&mut self) -> io::Result<Box<dyn StoreCopy>> {

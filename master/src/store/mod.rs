@@ -18,6 +18,7 @@ pub mod audit;
 mod backlog;
 mod batch;
 mod cluster;
+mod entry;
 pub mod event;
 pub mod event_log;
 pub mod expiry;
@@ -31,6 +32,7 @@ mod memory;
 mod reader;
 mod replicated;
 mod restore;
+mod rollback_copy;
 mod snapshot;
 mod space;
 mod sqlite;
@@ -66,8 +68,9 @@ pub use self::{
     backlog::{backlog_from, backlog_records},
     batch::{Batch, Records, Store, StoreError},
     cluster::{ClusterRecordError, cluster_from, jobs_from, records_of},
+    entry::entry_of,
     history::ArchivedJobs,
-    machine::{StoreMachine, entry_of},
+    machine::StoreMachine,
     master::{MasterStore, StoreFactory},
     memory::MemoryStore,
     reader::Reader,

@@ -3,12 +3,13 @@
 
 use std::path::Path;
 
+use muster_host::ClusterLevel;
 use muster_replica::{CommitError, Replica};
 use tokio::{runtime::Handle, task::block_in_place};
 
 use super::{
     batch::{Batch, Records, Store, StoreError},
-    machine::entry_of,
+    entry::entry_of,
     reader::Reader,
 };
 
@@ -17,16 +18,17 @@ use super::{
 pub struct ReplicatedStore {
     replica: Replica,
     term: u64,
+    level: ClusterLevel,
     runtime: Handle,
     reader: Reader,
 }
 
 impl ReplicatedStore {
     /// That of a member which leads in this term. Must be called within a runtime.
-    pub fn new(replica: Replica, term: u64, path: &Path) -> Result<Self, StoreError> {
+    pub fn new(replica: Replica, term: u64, level: ClusterLevel, path: &Path) -> Result<Self, StoreError> {
         // The first entry makes the file.
         write_out(&replica)?;
-        Ok(Self { replica, term, runtime: Handle::current(), reader: Reader::open(path)? })
+        Ok(Self { replica, term, level, runtime: Handle::current(), reader: Reader::open(path)? })
     }
 
     /// The file, with all that was committed.
@@ -51,7 +53,7 @@ impl Store for ReplicatedStore {
     }
 
     fn commit(&mut self, batch: &Batch) -> Result<(), StoreError> {
-        let committed = self.replica.commit(self.term, entry_of(batch));
+        let committed = self.replica.commit(self.term, entry_of(self.level.number(), batch));
         Ok(block_in_place(|| self.runtime.block_on(committed))?)
     }
 

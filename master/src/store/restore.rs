@@ -36,7 +36,7 @@ use super::{
     snapshot::{Contents, amend, examine, record},
     sqlite::{SqliteStore, check_magic},
     tables::read_error,
-    upgrade::FORMAT_VERSION,
+    upgrade::FORMAT,
     value::{decode, encode},
 };
 
@@ -170,7 +170,7 @@ fn prepare(copy: &Path, file: &Path) -> Result<(Contents, Found), RestoreError> 
 
 /// Migrates the copy of a backup that an older release made.
 fn migrated(copy: &Path, contents: Contents) -> Result<Contents, StoreError> {
-    if contents.format == FORMAT_VERSION {
+    if contents.format >= FORMAT.previous {
         return Ok(contents);
     }
     SqliteStore::open(copy)?.close()?;

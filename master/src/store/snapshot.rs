@@ -75,7 +75,7 @@ pub fn snapshot_without_history(store: &Path, to: &Path) -> Result<Contents, Sto
             batch.archive(key);
         }
     }
-    let mut meta = Meta::new(FORMAT_VERSION);
+    let mut meta = Meta::new(reader.meta()?.format);
     meta.commits = reader.commits()?;
     let position = tables::position(reader.connection()).map_err(error)?;
     examined(to, write_new(to, meta, &batch, position.as_deref()))

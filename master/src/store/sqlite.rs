@@ -43,7 +43,8 @@ impl SqliteStore {
         Self::open(path)
     }
 
-    /// Opens a file. One of an older format is migrated in place, so the caller keeps a copy if it needs one.
+    /// Opens a file. One that is older than the previous format is migrated to that in place, so the caller keeps a copy if it
+    /// needs one.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         Self::open_as(path, &FORMAT)
     }
@@ -51,21 +52,31 @@ impl SqliteStore {
     /// Opens a file as a program that knows this format does.
     pub(super) fn open_as(path: &Path, format: &Format) -> Result<Self, StoreError> {
         let mut store = Self::open_unchanged(path, format)?;
-        store.migrate(format, |_| Ok::<_, StoreError>(Batch::default()))?;
+        store.migrate(&format.up_to(format.previous), |_| Ok::<_, StoreError>(Batch::default()))?;
         if let Err(error) = space::convert(&store.connection) {
             tracing::warn!(%error, "could not shrink the store; its free space is reused");
         }
         Ok(store)
     }
 
-    /// Migrates a file of an older format, all or nothing. `finish` sees the migrated live records, and refuses them or adds changes.
+    /// Migrates an older file to the previous format, all or nothing. `finish` sees the migrated live records, and refuses them or
+    /// adds changes.
     pub(crate) fn upgrade<E: From<StoreError>>(
         path: &Path,
         finish: impl FnOnce(&Records) -> Result<Batch, E>,
     ) -> Result<(), E> {
         let mut store = Self::open_unchanged(path, &FORMAT)?;
-        store.migrate(&FORMAT, finish)?;
+        store.migrate(&FORMAT.up_to(FORMAT.previous), finish)?;
         Ok(store.close()?)
+    }
+
+    /// Migrates the open store to the newest of these formats, all or nothing.
+    pub(super) fn raise(&mut self, format: &Format) -> Result<(), StoreError> {
+        self.migrate(format, |_| Ok(Batch::default()))
+    }
+
+    pub(super) fn format(&self) -> u32 {
+        self.meta.format
     }
 
     fn open_unchanged(path: &Path, format: &Format) -> Result<Self, StoreError> {
@@ -90,7 +101,7 @@ impl SqliteStore {
         format: &Format,
         finish: impl FnOnce(&Records) -> Result<Batch, E>,
     ) -> Result<(), E> {
-        if self.meta.format == format.version {
+        if self.meta.format >= format.version {
             return Ok(());
         }
         let path = &self.path;

@@ -239,8 +239,8 @@ fn a_copy_of_a_running_store_can_be_opened() {
 #[test]
 fn an_entry_that_claims_to_be_large_takes_no_memory() {
     let folder = tempfile::tempdir().unwrap();
-    let mut machine = StoreMachine::open(&folder.path().join("one.db")).unwrap();
-    let mut entry = machine::entry_of(&put("a", "1"));
+    let mut machine = StoreMachine::open(&folder.path().join("one.db"), Default::default()).unwrap();
+    let mut entry = entry_of(FORMAT_VERSION, &put("a", "1"));
     // The size follows the magic number and the format.
     entry[8..12].copy_from_slice(&u32::MAX.to_le_bytes());
     let error = machine.apply(&[entry], b"at 1").unwrap_err();
@@ -254,20 +254,22 @@ fn an_entry_that_claims_to_be_large_takes_no_memory() {
 fn each_copy_is_made_of_the_same_entries_and_stands_where_it_says() {
     let folder = tempfile::tempdir().unwrap();
     let [one, two] = ["one.db", "two.db"].map(|name| folder.path().join(name));
-    let mut first = StoreMachine::open(&one).unwrap();
+    let mut first = StoreMachine::open(&one, Default::default()).unwrap();
     assert_eq!(first.position().unwrap(), None);
-    first.apply(&[machine::entry_of(&put("a", "1")), machine::entry_of(&put("b", "2"))], b"at 2").unwrap();
+    first
+        .apply(&[entry_of(FORMAT_VERSION, &put("a", "1")), entry_of(FORMAT_VERSION, &put("b", "2"))], b"at 2")
+        .unwrap();
     let copy = first.snapshot().unwrap();
-    first.apply(&[machine::entry_of(&delete("a"))], b"at 3").unwrap();
+    first.apply(&[entry_of(FORMAT_VERSION, &delete("a"))], b"at 3").unwrap();
     assert_eq!(copy.position(), b"at 2");
     let received = folder.path().join("received.db");
     copy.write_to(&received).unwrap();
-    let mut second = StoreMachine::open(&two).unwrap();
-    second.apply(&[machine::entry_of(&put("old", "1"))], b"at 1").unwrap();
+    let mut second = StoreMachine::open(&two, Default::default()).unwrap();
+    second.apply(&[entry_of(FORMAT_VERSION, &put("old", "1"))], b"at 1").unwrap();
     second.install(&received, b"at 2").unwrap();
-    second.apply(&[machine::entry_of(&delete("a"))], b"at 3").unwrap();
+    second.apply(&[entry_of(FORMAT_VERSION, &delete("a"))], b"at 3").unwrap();
     drop(second);
-    let mut second = StoreMachine::open(&two).unwrap();
+    let mut second = StoreMachine::open(&two, Default::default()).unwrap();
     assert_eq!(second.position().unwrap().unwrap(), b"at 3");
     assert_eq!(Reader::open(&two).unwrap().load().unwrap(), records(&[("b", "2")]));
     assert_eq!(Reader::open(&one).unwrap().load().unwrap(), records(&[("b", "2")]));

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use muster_host::{ClusterLevel, Level, old_state};
 use muster_replica::Machine;
 
 use super::{
@@ -13,12 +14,16 @@ use super::{
 /// A format whose values are in upper case.
 const NEXT: Format = Format {
     version: FORMAT_VERSION + 1,
+    previous: FORMAT_VERSION,
     steps: &[Step { from: 1, convert: None }, Step { from: FORMAT_VERSION, convert: Some(upper_case) }],
 };
 
 fn upper_case(key: &str, value: &str) -> Result<String, ValueError> {
     if value == "unreadable" { decode(key, value) } else { Ok(value.to_uppercase()) }
 }
+
+/// The same for a release that no longer writes this one's format.
+const LATER: Format = Format { previous: NEXT.version, ..NEXT };
 
 fn put(key: &str, value: &str) -> Batch {
     Batch { puts: vec![(key.to_owned(), value.to_owned())], ..Batch::default() }
@@ -36,7 +41,7 @@ fn live_and_archived_records_are_migrated_and_the_older_program_refuses_the_resu
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("cluster.db");
     old_store(&path);
-    let store = SqliteStore::open_as(&path, &NEXT).unwrap();
+    let store = SqliteStore::open_as(&path, &LATER).unwrap();
     assert_eq!(store.load().unwrap()["a"], "LIVE");
     for number in 0..70 {
         assert_eq!(store.archived(&keys::job(number)).unwrap().unwrap(), "ARCHIVED");
@@ -56,7 +61,7 @@ fn m10_an_upgrade_leaves_the_position_alone() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("cluster.db");
     old_store(&path);
-    assert_eq!(SqliteStore::open_as(&path, &NEXT).unwrap().position().unwrap().unwrap(), b"7");
+    assert_eq!(SqliteStore::open_as(&path, &LATER).unwrap().position().unwrap().unwrap(), b"7");
 }
 
 #[test]
@@ -66,7 +71,7 @@ fn a_migration_that_fails_changes_nothing() {
     old_store(&path);
     let last = Batch::archiving(vec![(keys::job(99), "unreadable".to_owned())]);
     SqliteStore::open(&path).unwrap().commit(&last).unwrap();
-    let error = SqliteStore::open_as(&path, &NEXT).err().unwrap();
+    let error = SqliteStore::open_as(&path, &LATER).err().unwrap();
     assert!(error.to_string().contains(&keys::job(99)), "{error}");
     let store = SqliteStore::open(&path).unwrap();
     assert_eq!(store.load().unwrap()["a"], "live");
@@ -78,20 +83,53 @@ fn the_snapshot_and_entries_of_an_older_leader_are_migrated() {
     let folder = tempfile::tempdir().unwrap();
     let (path, received) = (folder.path().join("cluster.db"), folder.path().join("received.db"));
     old_store(&received);
-    let mut machine = StoreMachine::open_as(&path, NEXT).unwrap();
+    let mut machine = StoreMachine::open_as(&path, LATER, Default::default()).unwrap();
     Machine::install(&mut machine, &received, b"8").unwrap();
     let of_8560023 = lz4_flex::block::compress_prepend_size(&postcard::to_vec(&put("b", "older")).unwrap());
-    machine.apply(&[of_8560023, entry_of(&put("c", "old"))], b"9").unwrap();
+    machine.apply(&[of_8560023, entry_of(FORMAT_VERSION, &put("c", "old"))], b"9").unwrap();
     drop(machine);
-    let records = SqliteStore::open_as(&path, &NEXT).unwrap().load().unwrap();
+    let records = SqliteStore::open_as(&path, &LATER).unwrap().load().unwrap();
     assert_eq!(records.into_values().collect::<Vec<_>>(), ["LIVE", "OLDER", "OLD"]);
+}
+
+#[test]
+fn m10_the_store_keeps_its_format_until_the_first_entry_of_the_next() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = folder.path().join("master");
+    std::fs::create_dir(&directory).unwrap();
+    let (path, copy) = (directory.join("cluster.db"), old_state(&directory).join("cluster.db"));
+    old_store(&path);
+    let level = ClusterLevel::default();
+    let mut machine = StoreMachine::open_as(&path, NEXT, level.clone()).unwrap();
+    machine.apply(&[entry_of(FORMAT_VERSION, &put("b", "old"))], b"8").unwrap();
+    assert_eq!((level.number(), copy.exists()), (FORMAT_VERSION, false));
+    assert_eq!(Reader::open(&path).unwrap().record("b").unwrap().unwrap(), "old");
+
+    let entries = [entry_of(FORMAT_VERSION, &put("c", "last")), entry_of(NEXT.version, &put("d", "new"))];
+    machine.apply(&entries, b"10").unwrap();
+    assert_eq!(level.number(), NEXT.version);
+    drop(machine);
+    let values = |store: SqliteStore| Vec::from_iter(store.load().unwrap().into_values());
+    assert_eq!(values(SqliteStore::open_as(&path, &NEXT).unwrap()), ["LIVE", "OLD", "LAST", "new"]);
+    assert_eq!(values(SqliteStore::open(&copy).unwrap()), ["live", "old", "last"]);
+}
+
+#[test]
+fn backups_keep_the_previous_format_until_the_level_is_raised() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, copy) = (folder.path().join("cluster.db"), folder.path().join("copy.db"));
+    let mut machine = StoreMachine::open(&path, Default::default()).unwrap();
+    machine.apply(&[entry_of(Level::PREVIOUS.number, &put("a", "1"))], b"1").unwrap();
+    for take in [snapshot, snapshot_without_history] {
+        assert_eq!(take(&path, &copy).unwrap().format, Level::PREVIOUS.number);
+    }
 }
 
 #[test]
 fn an_entry_of_a_newer_format_or_with_more_fields_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let mut machine = StoreMachine::open(&folder.path().join("cluster.db")).unwrap();
-    let mut newer = entry_of(&put("a", "1"));
+    let mut machine = StoreMachine::open(&folder.path().join("cluster.db"), Default::default()).unwrap();
+    let mut newer = entry_of(FORMAT_VERSION, &put("a", "1"));
     newer[4] += 1;
     let error = machine.apply(&[newer], b"1").unwrap_err().to_string();
     assert!(error.contains(&format!("has format version {}", NEXT.version)), "{error}");

@@ -1,4 +1,4 @@
-//! Writes the Rust code and the descriptors of the protocol files to `proto/generated/`.
+//! Writes the Rust code, the descriptors and the schema of the protocol files to `proto/generated/`.
 //!
 //! They are committed, so that building Muster does not build a protobuf compiler. After a change of a `.proto` file, run
 //! `cargo run -p muster-codegen`.
@@ -9,7 +9,7 @@ use std::{
 };
 
 /// The files that the build script generates.
-const FILES: [&str; 2] = ["muster.v1.rs", "muster.bin"];
+const FILES: [&str; 4] = ["muster.v1.rs", "muster.bin", "schema.rs", "made_up.rs"];
 
 fn fresh(file: &str) -> PathBuf {
     Path::new(env!("OUT_DIR")).join(file)

@@ -12,7 +12,7 @@ use std::{
 
 use futures::future::{BoxFuture, Either};
 use http::{HeaderMap, header::AUTHORIZATION};
-use muster_host::log_refusal;
+use muster_host::{Level, log_refusal};
 use time::OffsetDateTime;
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
@@ -24,6 +24,7 @@ use super::{
     pki::{PkiError, Validity},
     roles::{EPOCH_SEEN, Role, is_for_clients, purpose, roles_for},
     unix_socket::ProcessDetails,
+    unsupported::{hold_to_level, unknown},
     usage::{self, answer},
 };
 
@@ -101,7 +102,8 @@ pub trait Admission: Send + Sync + 'static {
     /// Whether this is the address of a member of the cluster, for which there is room whoever else calls.
     fn is_member(&self, address: IpAddr) -> bool;
 
-    /// Whether the routes authorize the methods for clients themselves: see [`is_for_clients`].
+    /// Whether the routes authorize the methods for clients themselves, and hold their requests to the cluster's level: see
+    /// [`is_for_clients`].
     fn leaves_clients_to_routes(&self) -> bool {
         false
     }
@@ -275,6 +277,10 @@ where
         match checked {
             Ok((peer, call)) => {
                 request.extensions_mut().insert(peer);
+                if !(self.admission.leaves_clients_to_routes() && is_for_clients(request.uri().path())) {
+                    // The handler gets the refusal in place of the message, and answers with it.
+                    (request, _) = hold_to_level(request, Level::CURRENT, unknown);
+                }
                 Either::Right(match call {
                     None => Either::Left(self.inner.call(request)),
                     Some(call) => {

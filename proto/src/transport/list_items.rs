@@ -4,60 +4,34 @@
 //! decoded.
 use tonic::Status;
 
-use super::schema::{Field, MessageType};
+use super::{
+    scanner::{Found, Scanner},
+    schema::SCHEMA,
+};
 
 /// In all lists of one message together. A node with 10,000 guests, each with a mirrored disk, has as many.
 pub const LIST_ITEMS_MAX: usize = 30_000;
-/// Shorter messages are not looked into: nearly all are, and they have no room for many items.
-const SHORT_BYTES: u64 = 4096;
-/// gRPC puts a flag and the length before each message.
-const HEAD_BYTES: u32 = 5;
-/// Messages within messages; the decoder takes no more either.
-const DEPTH_MAX: usize = 100;
 
 /// A counter of list items for the messages in one direction of a call.
 pub struct ListItems {
-    method: String,
-    type_of: fn(&str) -> Option<MessageType>,
-    /// Bytes so far.
-    position: u64,
-    /// Up to here nothing is of interest.
-    skip_to: u64,
-    /// The messages that have begun, each with its end; the innermost last.
-    open: Vec<(MessageType, u64)>,
-    next: Number,
-    /// What has arrived of that number: its value, and how many bytes.
-    partial: (u64, u32),
+    /// `None` for health and reflection, whose requests have no lists.
+    scanner: Option<Scanner>,
     /// In the present message.
     items: usize,
     most: usize,
 }
 
-/// The numbers that the structure of a message is made of.
-#[derive(Clone, Copy)]
-enum Number {
-    Head,
-    Key,
-    Value,
-    Length(Field),
-}
-
-fn malformed() -> Status {
-    Status::invalid_argument("a message is not valid protobuf")
-}
-
 impl ListItems {
     pub fn of_requests(method: &str) -> Self {
-        Self::new(method, MessageType::of_request)
+        Self::new(SCHEMA.method(method).map(|method| method.request))
     }
 
     pub fn of_answers(method: &str) -> Self {
-        Self::new(method, MessageType::of_answer)
+        Self::new(SCHEMA.method(method).map(|method| method.answer))
     }
 
-    fn new(method: &str, type_of: fn(&str) -> Option<MessageType>) -> Self {
-        let (method, open, next) = (method.to_owned(), Vec::new(), Number::Head);
-        Self { method, type_of, position: 0, skip_to: 0, open, next, partial: (0, 0), items: 0, most: 0 }
+    fn new(message: Option<usize>) -> Self {
+        Self { scanner: message.map(|message| Scanner::new(&SCHEMA, message)), items: 0, most: 0 }
     }
 
     /// Takes the next bytes, and returns the most items that one message has had so far.
@@ -65,72 +39,20 @@ impl ListItems {
     /// # Errors
     /// When a message has more than [`LIST_ITEMS_MAX`], or they can't be counted.
     pub fn count(&mut self, mut data: &[u8]) -> Result<usize, Status> {
-        loop {
-            let skipped = usize::try_from(self.skip_to.saturating_sub(self.position));
-            let skipped = skipped.unwrap_or(usize::MAX).min(data.len());
-            self.position += u64::try_from(skipped).expect("it is no more than a difference of two");
-            let [byte, rest @ ..] = &data[skipped..] else { return Ok(self.most) };
-            data = rest;
-            self.position += 1;
-            if let Some(number) = self.complete(*byte)? {
-                self.next = self.after(number)?;
+        let Some(scanner) = &mut self.scanner else { return Ok(0) };
+        while let Some(found) = scanner.next(&mut data)? {
+            match found {
+                Found::Message => self.items = 0,
+                Found::Field { field, .. } => self.items += usize::from(field.is_list),
+                Found::UnknownField { .. } | Found::Value { .. } => {}
+            }
+            self.most = self.most.max(self.items);
+            if self.items > LIST_ITEMS_MAX {
+                let text = format!("a message exceeds the limit of {LIST_ITEMS_MAX} list items");
+                return Err(Status::out_of_range(text));
             }
         }
-    }
-
-    /// The number that ends with this byte.
-    fn complete(&mut self, byte: u8) -> Result<Option<u64>, Status> {
-        let (value, bytes) = self.partial;
-        let (value, is_last) = match self.next {
-            Number::Head => ((value << 8 | u64::from(byte)) & u64::from(u32::MAX), bytes + 1 == HEAD_BYTES),
-            Number::Key | Number::Value | Number::Length(_) => {
-                (value | u64::from(byte & 0x7f).checked_shl(7 * bytes).ok_or_else(malformed)?, byte < 0x80)
-            }
-        };
-        self.partial = if is_last { (0, 0) } else { (value, bytes + 1) };
-        Ok(is_last.then_some(value))
-    }
-
-    /// Which number comes after this one.
-    fn after(&mut self, number: u64) -> Result<Number, Status> {
-        match self.next {
-            Number::Head => {
-                self.items = 0;
-                let message = (number >= SHORT_BYTES).then(|| (self.type_of)(&self.method));
-                self.content(number, message.flatten())
-            }
-            Number::Key => match (number & 7, self.open.last()) {
-                (0, _) => Ok(Number::Value),
-                (1, _) => self.content(8, None),
-                (2, Some((message, _))) => Ok(Number::Length(message.field(number >> 3))),
-                (5, _) => self.content(4, None),
-                _ => Err(malformed()),
-            },
-            Number::Value => self.content(0, None),
-            Number::Length(field) => {
-                self.items += usize::from(field.is_list);
-                self.most = self.most.max(self.items);
-                if self.items > LIST_ITEMS_MAX {
-                    let text = format!("a message exceeds the limit of {LIST_ITEMS_MAX} list items");
-                    return Err(Status::out_of_range(text));
-                }
-                self.content(number, field.message)
-            }
-        }
-    }
-
-    /// So many bytes follow: a message is entered, anything else is skipped.
-    fn content(&mut self, length: u64, message: Option<MessageType>) -> Result<Number, Status> {
-        let end = self.position.saturating_add(length);
-        // The decoder would notice that only after it has decoded the field.
-        let overruns = self.open.last().is_some_and(|(_, outer_end)| end > *outer_end);
-        if overruns || self.open.len() > DEPTH_MAX {
-            return Err(malformed());
-        }
-        self.open.extend(message.map(|message| (message, end)));
-        self.skip_to = if message.is_some() { self.position } else { end };
-        while self.open.pop_if(|(_, end)| *end == self.skip_to).is_some() {}
-        Ok(if self.open.is_empty() { Number::Head } else { Number::Key })
+        Ok(self.most)
     }
 }
 

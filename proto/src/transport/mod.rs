@@ -7,6 +7,7 @@
 //! - [`serve_tls`], [`serve_unix`]: servers; before each request the gate identifies the [`Peer`], queries the [`Admission`]
 //!   and checks the table of [`METHODS`]. [`Connections`] closes old connections and those of a revoked certificate. Each
 //!   caller's resources are limited: `slots`, `handshake_pace`, `usage`, `threads`, [`ListItems`].
+//! - [`hold_to_level`]: refuses a request with a part that its receiver would ignore.
 //! - [`connect_tls`], [`connect_unix`], [`ping`], [`describe`]: clients. [`not_the_master`] is the response of a non-master.
 //!
 //! Nothing here decides which certificates are accepted: the caller supplies that through [`Admission`] and [`Pins`].
@@ -31,6 +32,7 @@ mod pki;
 mod prefixed_stream;
 mod protocols;
 mod roles;
+mod scanner;
 mod schema;
 mod serve;
 mod services;
@@ -40,6 +42,7 @@ mod threads;
 mod tls;
 mod tls_errors;
 mod unix_socket;
+mod unsupported;
 mod usage;
 
 #[cfg(test)]
@@ -65,14 +68,14 @@ pub use self::{
     list_items::{LIST_ITEMS_MAX, ListItems},
     not_master::{
         ELECTION_LIMIT, WARNING, is_not_a_candidate, is_not_the_master, names_another_master, no_cluster,
-        no_master, not_a_candidate, not_the_master, redirect,
+        no_master, not_a_candidate, not_the_master, redirect, release_without_cluster,
     },
     pki::{
         CA_LIFETIME, CSR_BYTES_MAX, Ca, LEAF_LIFETIME, PkiError, PrivateKeyPem, START_EARLIER, Signed,
         Validity, certificate_key_fingerprint, certificate_pem, csr_key_fingerprint, csr_of, is_ca_of,
         key_fingerprint, leaf_expiry_ms, new_key_and_csr,
     },
-    protocols::{PROTOCOLS, check_protocols, incompatible, is_incompatible},
+    protocols::{PROTOCOLS, check_protocols, incompatible, is_incompatible, protocols_from},
     roles::{
         ClientRole, ClientRoleError, EPOCH_SEEN, METHODS, Role, Roles, is_for_clients, purpose, roles_for,
     },
@@ -87,4 +90,5 @@ pub use self::{
     },
     tls::{TlsError, TlsState, crypto_provider},
     unix_socket::{ProcessDetails, SocketError, SocketPathTooLong, SocketPolicy, bind_unix, group_id},
+    unsupported::{Verdict, hold_to_level, may_be_new, needs_upgrade, new_part, unknown},
 };

@@ -8,7 +8,7 @@ use tonic::{Status, metadata::MetadataValue};
 /// Names the master; empty where there is none at present.
 const MASTER: &str = "muster-master";
 
-/// Metadata of [`no_cluster`]: the daemon's release. `gnt-cluster init` of 0.4.0 fails without it.
+/// Metadata of [`no_cluster`]: the daemon's release.
 const RELEASE: &str = "muster-release";
 
 /// Metadata of an answer: what the caller should know although it was answered.
@@ -67,6 +67,11 @@ pub fn no_cluster() -> Status {
     let mut status = Status::failed_precondition("this host has no cluster: run `gnt-cluster init NAME`");
     status.metadata_mut().insert(RELEASE, MetadataValue::from_static(muster_host::VERSION));
     status
+}
+
+/// Returns the release of the daemon that answered [`no_cluster`]; `None` for any other status.
+pub fn release_without_cluster(status: &Status) -> Option<&str> {
+    status.metadata().get(RELEASE)?.to_str().ok()
 }
 
 fn with_master(mut status: Status, master: &str) -> Status {

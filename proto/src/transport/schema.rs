@@ -1,58 +1,61 @@
-//! An index of the protocol's repeated fields and message fields, read from the descriptors on first use.
-use std::{collections::HashMap, sync::LazyLock};
+//! The protocol's methods, messages and fields, as tables that `proto/codegen` generates.
+//!
+//! An item is *new* if `proto/previous.bin`, the descriptors of the previous release, lacks it.
 
-use prost::Message;
-use prost_types::{DescriptorProto, FileDescriptorSet, MethodDescriptorProto, field_descriptor_proto::Label};
+pub(super) static SCHEMA: Schema = include!("../../generated/schema.rs");
 
-static FILES: LazyLock<FileDescriptorSet> =
-    LazyLock::new(|| FileDescriptorSet::decode(crate::DESCRIPTORS).expect("the build has encoded them"));
-
-/// By their full names, such as `.muster.v1.NodeState`.
-static MESSAGES: LazyLock<HashMap<String, MessageType>> = LazyLock::new(|| {
-    let mut found = HashMap::new();
-    let mut scopes: Vec<_> =
-        FILES.file.iter().map(|file| (format!(".{}", file.package()), &file.message_type)).collect();
-    while let Some((scope, messages)) = scopes.pop() {
-        for message in messages {
-            let name = format!("{scope}.{}", message.name());
-            found.insert(name.clone(), MessageType(message));
-            scopes.push((name, &message.nested_type));
-        }
-    }
-    found
-});
-
-#[derive(Clone, Copy)]
-pub(super) struct MessageType(&'static DescriptorProto);
-
-#[derive(Clone, Copy, Default)]
-pub(super) struct Field {
-    pub(super) is_list: bool,
-    pub(super) message: Option<MessageType>,
+pub(super) struct Schema {
+    pub(super) messages: &'static [MessageType],
+    /// Sorted by path. Health and reflection are not among them.
+    pub(super) methods: &'static [Method],
 }
 
-/// `None` for health and reflection, whose requests have no lists.
-fn method(path: &str) -> Option<&'static MethodDescriptorProto> {
-    let (service, method) = path.strip_prefix("/muster.v1.")?.split_once('/')?;
-    let service = FILES.file.iter().flat_map(|file| &file.service).find(|one| one.name() == service)?;
-    service.method.iter().find(|one| one.name() == method)
+pub(super) struct Method {
+    pub(super) path: &'static str,
+    /// Positions among the messages.
+    pub(super) request: usize,
+    pub(super) answer: usize,
+    pub(super) is_new: bool,
+    /// Whether the method is new, or a request can contain something new.
+    pub(super) has_new: bool,
+}
+
+pub(super) struct MessageType {
+    pub(super) name: &'static str,
+    pub(super) fields: &'static [Field],
+}
+
+pub(super) struct Field {
+    pub(super) number: u64,
+    pub(super) name: &'static str,
+    pub(super) is_list: bool,
+    pub(super) is_new: bool,
+    pub(super) content: Content,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Content {
+    /// A position among the messages.
+    Message(usize),
+    Enum(&'static [Value]),
+    Other,
+}
+
+pub(super) struct Value {
+    pub(super) number: u64,
+    pub(super) name: &'static str,
+    pub(super) is_new: bool,
+}
+
+impl Schema {
+    pub(super) fn method(&self, path: &str) -> Option<&'static Method> {
+        let position = self.methods.binary_search_by_key(&path, |method| method.path).ok()?;
+        Some(&self.methods[position])
+    }
 }
 
 impl MessageType {
-    pub(super) fn of_request(path: &str) -> Option<Self> {
-        MESSAGES.get(method(path)?.input_type()).copied()
-    }
-
-    pub(super) fn of_answer(path: &str) -> Option<Self> {
-        MESSAGES.get(method(path)?.output_type()).copied()
-    }
-
-    /// An unknown field is neither a list nor a message: the decoder skips it.
-    pub(super) fn field(self, number: u64) -> Field {
-        let field = self.0.field.iter().find(|field| u64::try_from(field.number()) == Ok(number));
-        field.map_or_else(Field::default, |field| Field {
-            is_list: field.label() == Label::Repeated,
-            message: field.type_name.as_ref().and_then(|name| MESSAGES.get(name)).copied(),
-        })
+    pub(super) fn field(&self, number: u64) -> Option<&'static Field> {
+        self.fields.iter().find(|field| field.number == number)
     }
 }

@@ -118,6 +118,20 @@ async fn a_newer_encoding_is_refused_by_name() {
     }
 }
 
+#[tokio::test]
+async fn a_member_two_formats_behind_is_refused_by_name_but_not_silent() {
+    let mut group = Group::of(&["a", "b", "c"]).await;
+    group.stop("c").await;
+    group.start_with_format("c", 3).await.unwrap();
+    let vote = || Message::Vote(VoteRequest::new(Vote::new(9, MemberId::default()), None).into());
+    for message in [request(1, vote()), encode(&vote())] {
+        let error = group["c"].receive(&message).await.unwrap_err().to_string();
+        assert!(error.contains("older than format 2") && error.ends_with("upgrade that host"), "{error}");
+    }
+    let survey = group["c"].survey().await;
+    assert!(survey.silent.is_empty() && survey.outdated == ["a", "b"], "{survey:?}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgraded_member_follows_and_leads_only_upgraded_ones_and_no_commit_is_lost() {
     let mut group = Group::of(&["a", "b", "c"]).await;

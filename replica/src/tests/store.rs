@@ -55,8 +55,9 @@ pub(super) fn entries(path: &Path) -> Vec<String> {
 }
 
 impl Machine for TestStore {
-    fn format(&self) -> u32 {
-        self.format
+    fn formats(&self) -> crate::Formats {
+        let sent = muster_host::ClusterLevel::new(self.format);
+        crate::Formats { accepted: self.format - 1..=self.format, sent }
     }
 
     fn position(&mut self) -> io::Result<Option<Vec<u8>>> {

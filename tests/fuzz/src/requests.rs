@@ -28,9 +28,6 @@ pub(crate) fn framed(message: &[u8]) -> Vec<u8> {
 pub(crate) fn read(data: &[u8]) {
     let [number, message @ ..] = data else { return };
     let Some(method) = methods().into_iter().nth(usize::from(*number)) else { return };
-    // Only long messages have their list items counted, so every other one gets a long field that nobody knows.
-    let padding = [&b"\xfa\x7f\x80\x20"[..], &[0; 4096]].concat().repeat(message.len() % 2);
-    let message = &[message, &padding].concat();
     let body = Body::new(Full::new(Bytes::from(framed(message))));
     let request = http::Request::post(method).header("content-type", "application/grpc").body(body);
     let admin = &MASTER.admin;

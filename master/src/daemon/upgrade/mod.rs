@@ -1,4 +1,4 @@
-//! The migration of the master daemon's directory at the first start of a new release.
+//! The migration of the master daemon's directory at its first start, if that is older than the previous release's.
 //!
 //! ```text
 //! copy the directory to master.before-VERSION     a crash leaves the old state, and the next start copies it again
@@ -14,7 +14,8 @@ mod check;
 use std::path::{Path, PathBuf};
 
 use muster_host::{
-    Config, FileError, FormatError, MODE_PRIVATE, failed, keep_old_state, remove_file_durably, write_atomic,
+    Config, FileError, FormatError, Level, MODE_PRIVATE, failed, keep_old_state, remove_file_durably,
+    write_atomic,
 };
 use muster_proto::transport::PkiError;
 
@@ -22,10 +23,13 @@ pub(crate) use self::{before_raft::keys_from_ca_files, check::check_records};
 use crate::{
     candidate::MIGRATED,
     store::{
-        Batch, ClusterRecordError, DirectoryLock, FORMAT_BEFORE_RAFT, FORMAT_VERSION, Records, SqliteStore,
-        StoreError, cluster_from, encode, keys, stored_format,
+        Batch, ClusterRecordError, DirectoryLock, FORMAT_BEFORE_RAFT, Records, SqliteStore, StoreError,
+        cluster_from, encode, keys, stored_format,
     },
 };
+
+/// The format after the migration. The master raises it further, together with the cluster's level.
+const TARGET: u32 = Level::PREVIOUS.number;
 
 /// An error in migrating the state of an older release. The older release can still use that state.
 #[derive(Debug, thiserror::Error)]
@@ -43,23 +47,22 @@ pub enum UpgradeError {
     Ca(PathBuf, #[source] PkiError),
     #[error("the store needs the cluster's certificate authority: put its ca.pem and ca.key into {}", .0.display())]
     NoCa(PathBuf),
-    #[error("cannot migrate the store from format {0} to format {FORMAT_VERSION}, so it was left as it is")]
+    #[error("cannot migrate the store from format {0} to format {TARGET}, so it was left as it is")]
     Failed(u32, #[source] Box<UpgradeError>),
 }
 
-/// Migrates the directory if an older release wrote it, and refuses it if a newer one did.
+/// Migrates the directory if a release before the previous one wrote it, and refuses it if a newer one did.
 pub(crate) fn run(config: &Config) -> Result<(), UpgradeError> {
     let (directory, store) = (config.master_dir(), config.store());
     let _lock = DirectoryLock::take(&directory)?;
     if !store.try_exists().map_err(failed("check for", &store))? {
         return Ok(());
     }
-    match stored_format(&store)? {
-        FORMAT_VERSION => Ok(()),
-        from => {
-            migrate(&directory, &store, from).map_err(|error| UpgradeError::Failed(from, Box::new(error)))
-        }
+    let from = stored_format(&store)?;
+    if from >= TARGET {
+        return Ok(());
     }
+    migrate(&directory, &store, from).map_err(|error| UpgradeError::Failed(from, Box::new(error)))
 }
 
 fn migrate(directory: &Path, store: &Path, from: u32) -> Result<(), UpgradeError> {
@@ -86,7 +89,7 @@ fn migrate(directory: &Path, store: &Path, from: u32) -> Result<(), UpgradeError
         }
         Ok::<_, UpgradeError>(batch)
     })?;
-    tracing::info!(from, to = FORMAT_VERSION, copy = %copy.display(), "migrated the store");
+    tracing::info!(from, to = TARGET, copy = %copy.display(), "migrated the store");
     let others: Vec<String> = others.iter().map(ToString::to_string).collect();
     if !others.is_empty() {
         tracing::warn!(

@@ -6,6 +6,7 @@ pub(super) mod first_address;
 pub(crate) mod hookset;
 pub mod host_facts;
 pub(crate) mod images;
+pub(crate) mod level;
 pub(crate) mod master_address;
 pub(super) mod patience;
 pub(crate) mod renewal;

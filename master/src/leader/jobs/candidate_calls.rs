@@ -50,8 +50,9 @@ async fn daemon_on(term: &LeaderState, node: &NodeName) -> Result<MasterDaemon, 
         let state =
             state.ok_or("it is not a node of this cluster")?.map_err(|error| format!("{node}: {error}"))?;
         // It would refuse the copy, and be waited for in vain.
+        let needed = term.candidate.level.get().release;
         if let Some((daemon, release)) =
-            daemon_releases(&state, true).find(|(_, release)| is_older_release(release, VERSION))
+            daemon_releases(&state, true).find(|(_, release)| is_older_release(release, needed))
         {
             return Err(format!(
                 "{daemon} on {node} runs version {release}: upgrade the host to {VERSION} first"

@@ -84,6 +84,7 @@ pub(super) fn registry(socket: &Path, limits: Limits) -> NodeRegistry {
         local_socket: socket.to_owned(),
         local_hook_roots: Vec::new(),
         limits,
+        level: Default::default(),
         view: Arc::new(view()),
         host_told: Arc::new(|_, _| {}),
     });

@@ -7,9 +7,13 @@
 //! | 3 | 0.2.0 | instances have lists of disks and NICs, and parameters; log entries and messages carry the format |
 //! | 4 | 0.3.0 | new calls, edits and optional fields, which an older master would drop or fail to read |
 //! | 5 | 0.4.0 | the records of format 4 open unchanged; log entries can delete from the archive |
+//! | 6 | 0.5.0 | the records of format 5 open unchanged |
 //!
-//! To change what is stored, raise [`FORMAT_VERSION`] and append a [`Step`] for the format before. The same steps convert live and
-//! archived records, backups, and the log entries and snapshots of an older leader. A step therefore sees one record at a time, and
+//! A format's number is the cluster's [`Level`]. A store that is older than the previous level is migrated to that level when it
+//! is opened. It then keeps that format until the first log entry of the current one, which a running master commits. So this
+//! release's types must read and write the previous format: a new field is optional, and left out while it is unset.
+//!
+//! The same steps convert live and archived records, backups and log entries. A step therefore sees one record at a time, and
 //! must give the same result on every host. It works on JSON, because the types of its day will change.
 
 mod before_raft;
@@ -21,6 +25,7 @@ use muster_core::{
     engine::Job,
     model::{Export, Instance},
 };
+use muster_host::Level;
 use serde::{Serialize, de::DeserializeOwned};
 
 pub(super) use self::file::upgrade_file;
@@ -30,8 +35,8 @@ use super::{
     value::{ValueError, decode, encode},
 };
 
-/// The format that is written.
-pub const FORMAT_VERSION: u32 = 5;
+/// The newest format.
+pub const FORMAT_VERSION: u32 = Level::CURRENT.number;
 /// The format of release 5759b74.
 pub const FORMAT_BEFORE_RAFT: u32 = 2;
 /// The format of release 8560023, whose log entries do not name it.
@@ -53,25 +58,35 @@ pub(super) struct Step {
 /// The formats that a program knows.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Format {
-    /// The one that it writes.
+    /// The newest one.
     pub(super) version: u32,
+    /// The oldest one that it writes.
+    pub(super) previous: u32,
     /// In the order of the releases.
     pub(super) steps: &'static [Step],
 }
 
 pub(super) const FORMAT: Format = Format {
     version: FORMAT_VERSION,
+    previous: Level::PREVIOUS.number,
     steps: &[
         Step { from: FORMAT_BEFORE_RAFT, convert: Some(before_raft::convert) },
         Step { from: FORMAT_FIRST_RAFT, convert: Some(first_raft::convert) },
         Step { from: 3, convert: None },
         Step { from: 4, convert: None },
+        Step { from: 5, convert: None },
     ],
 };
 
 impl Format {
+    /// Returns the formats up to `version`, whose conversions end there.
+    pub(super) fn up_to(&self, version: u32) -> Format {
+        Format { version, ..*self }
+    }
+
     fn conversions(&self, from: u32) -> impl Iterator<Item = Convert> {
-        self.steps.iter().skip_while(move |step| step.from != from).filter_map(|step| step.convert)
+        let steps = self.steps.iter().skip_while(move |step| step.from != from);
+        steps.take_while(|step| step.from != self.version).filter_map(|step| step.convert)
     }
 
     /// Converts a value of format `from` to this format.

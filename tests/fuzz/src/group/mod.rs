@@ -88,7 +88,7 @@ fn allow_library_panics() {
 /// A new member. Its files are in memory, where a flush costs nothing.
 async fn member(wire: Arc<dyn Wire>) -> (TempDir, Replica) {
     let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("there is room");
-    let store = StoreMachine::open(&dir.path().join("cluster.db")).expect("it is new");
+    let store = StoreMachine::open(&dir.path().join("cluster.db"), Default::default()).expect("it is new");
     let member = Replica::open(dir.path(), Box::new(store), wire).await.expect("it is new");
     (dir, member)
 }

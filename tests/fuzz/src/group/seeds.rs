@@ -8,7 +8,7 @@ use std::{
 };
 
 use muster_host::lock;
-use muster_master::store::{Batch, StoreMachine, entry_of};
+use muster_master::store::{Batch, FORMAT_VERSION, StoreMachine, entry_of};
 use muster_replica::{Contact, Lane, Replica, Wire, recover};
 use uuid::Uuid;
 
@@ -53,7 +53,12 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         founder.found(contact("node1")).await.expect("it is alone");
         let from_log = grow(&wire, founder).await;
         // A group that is made from what another one left has no log to send.
-        let store = || Box::new(StoreMachine::open(&dir.path().join("cluster.db")).expect("it was closed"));
+        let store = || {
+            Box::new(
+                StoreMachine::open(&dir.path().join("cluster.db"), Default::default())
+                    .expect("it was closed"),
+            )
+        };
         recover(dir.path(), store(), contact("node1")).await.expect("nothing is damaged");
         let survivor = Replica::open(dir.path(), store(), wire.clone()).await.expect("nothing is damaged");
         [from_log, grow(&wire, survivor).await].concat()
@@ -68,7 +73,7 @@ async fn grow(wire: &Arc<Recorder>, leader: Replica) -> Vec<Vec<u8>> {
     let term = leader.watch().wait_for(|state| state.leads.is_some()).await.expect("it is alone").term;
     leader.add(second.id(), contact("node2"), ANSWER_LIMIT).await.expect("it answers");
     let batch = Batch::archiving(vec![("job/1".to_owned(), "{}".to_owned())]);
-    leader.commit(term, entry_of(&batch)).await.expect("it votes alone");
+    leader.commit(term, entry_of(FORMAT_VERSION, &batch)).await.expect("it votes alone");
     // On a busy machine an election may come first, which makes as good a seed.
     leader.add(third.id(), contact("node3"), ANSWER_LIMIT).await.ok();
     leader.hand_over(second.id()).await.ok();

@@ -1,4 +1,4 @@
-//! Checks of daemon releases and of the master candidates' store replicas, which are not updated on an old release.
+//! Checks of daemon releases and of the master candidates' store replicas, which are not updated below the cluster's level.
 
 use muster_core::{model::Cluster, verify::VerifyCode};
 use muster_host::{VERSION, is_older_release};
@@ -56,7 +56,8 @@ pub(super) fn candidate_findings(term: &LeaderState, cluster: &Cluster, findings
 fn is_outdated(term: &LeaderState, cluster: &Cluster, node: &str) -> bool {
     let name = cluster.nodes.keys().find(|name| name.as_str() == node);
     let state = name.and_then(|name| term.handle.nodes.state(name));
+    let needed = term.candidate.level.get().release;
     state.is_some_and(|(state, _)| {
-        daemon_releases(&state, true).any(|(_, release)| is_older_release(release, VERSION))
+        daemon_releases(&state, true).any(|(_, release)| is_older_release(release, needed))
     })
 }

@@ -9,6 +9,7 @@ mod ganeti;
 mod hosts;
 mod import;
 mod inquiry;
+mod level;
 mod os;
 mod placement;
 mod restarts;

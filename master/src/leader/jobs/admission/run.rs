@@ -10,7 +10,9 @@ use muster_core::{
 use muster_proto::transport::{refusal_of, refusal_status};
 use tonic::Status;
 
-use super::{Patience, hosts, inquiry, os, placement, restarts, storage, stray_guest, subject::Subject};
+use super::{
+    Patience, hosts, inquiry, level, os, placement, restarts, storage, stray_guest, subject::Subject,
+};
 use crate::leader::state::LeaderState;
 
 /// The children of a job that are checked at once. Each may call every node.
@@ -27,6 +29,7 @@ pub(crate) async fn admit(
     inquiry::complete(term, &cluster, op).await?;
     let (cluster, known) = (handle.cluster()?, term.hosts());
     let subject = Subject::new(term, &cluster, &known, op, patience);
+    level::check(term, &subject)?;
     // Each child is admitted again in its turn. A parent that does not wait for their results is refused
     // here, so that it does not begin what cannot be completed.
     let children =
