@@ -5,7 +5,7 @@ use std::{
     future::Future,
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, RwLock},
+    sync::{Arc, Mutex, RwLock, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -253,7 +253,7 @@ async fn look(place: &Endpoint, headers: &Arc<HeaderMap>) -> Found {
         Err(Trouble::Silent(error)) => return Found::None(Error::Unreachable(error.cause.to_string())),
         Err(Trouble::Wrong(error)) => return Found::None(error),
     };
-    let mut queries = QueryServiceClient::new(Line::new(channel.clone(), headers.clone()));
+    let mut queries = QueryServiceClient::new(Line::new(channel.clone(), headers.clone(), Arc::default()));
     let silent = |_| Status::deadline_exceeded("no reply");
     let asked = timeout(CONNECT_LIMIT, queries.get_cluster(GetClusterRequest {})).await.map_err(silent);
     match asked.and_then(|answer| answer) {
@@ -277,6 +277,8 @@ pub struct Master {
     channel: Arc<RwLock<Channel>>,
     /// The token, or for whom a gateway asks.
     headers: Arc<HeaderMap>,
+    /// Whether the cluster is known to have this release's level.
+    is_current: Arc<AtomicBool>,
 }
 
 impl Master {
@@ -288,7 +290,8 @@ impl Master {
         let headers = Arc::new(token::from_env(|name| std::env::var_os(name))?);
         let places = endpoints(&connection.into(), |name| std::env::var_os(name))?;
         let channel = find(&places, &headers).await?;
-        Ok(Master { places: places.into(), channel: Arc::new(RwLock::new(channel)), headers })
+        let channel = Arc::new(RwLock::new(channel));
+        Ok(Master { places: places.into(), channel, headers, is_current: Arc::default() })
     }
 
     /// The same connection, on which somebody else is asked for: the master lets gateways do so, and goes by the lower of both roles.
@@ -334,7 +337,7 @@ impl Master {
     }
 
     fn line(&self) -> Line {
-        Line::new(lock_read(&self.channel).clone(), self.headers.clone())
+        Line::new(lock_read(&self.channel).clone(), self.headers.clone(), self.is_current.clone())
     }
 
     /// Returns the client of projects, users, grants and the audit trail.

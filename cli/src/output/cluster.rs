@@ -1,5 +1,6 @@
 //! Output for the cluster, its job queue, its client certificates and the findings of `gnt-cluster verify`.
 
+use muster_host::Level;
 use muster_proto::{
     transport::leaf_expiry_ms,
     v1::{ClientInfo, ClusterInfo, HookPolicy, QueueInfo, VerifyFinding, VerifyResponse},
@@ -30,6 +31,22 @@ const QUEUE_FIELDS: &[Field<QueueInfo>] = &[
     field("archived", "Archived", |queue: &QueueInfo| Value::number(queue.archived)),
 ];
 
+/// Returns the cluster's level. A master that does not report it has that of its release.
+fn level_of(cluster: &ClusterInfo) -> Option<u32> {
+    if cluster.level != 0 {
+        return Some(cluster.level);
+    }
+    Level::of_release(&cluster.version).map(|level| level.number)
+}
+
+fn level_text(cluster: &ClusterInfo) -> String {
+    let level = level_of(cluster).map_or_else(|| "?".to_owned(), |level| level.to_string());
+    match &cluster.hosts_to_upgrade[..] {
+        [] => level,
+        hosts => format!("{level} (hosts to upgrade: {})", hosts.join(", ")),
+    }
+}
+
 pub(crate) fn queue_json(queue: &QueueInfo) -> Json {
     Json::Object(whole_object(QUEUE_FIELDS, queue))
 }
@@ -54,6 +71,8 @@ pub(crate) fn cluster_json(cluster: &ClusterInfo) -> Json {
         "epoch": cluster.epoch,
         "serial": cluster.serial,
         "version": cluster.version,
+        "level": level_of(cluster),
+        "hosts_to_upgrade": cluster.hosts_to_upgrade,
         "nodes": cluster.nodes,
         "instances": cluster.instances,
         "groups": cluster.groups,
@@ -134,6 +153,7 @@ pub(crate) fn cluster_text(cluster: &ClusterInfo) -> String {
         ("epoch", cluster.epoch.to_string()),
         ("serial", cluster.serial.to_string()),
         ("version", cluster.version.clone()),
+        ("level", level_text(cluster)),
         ("nodes", cluster.nodes.to_string()),
         ("instances", cluster.instances.to_string()),
         ("groups", cluster.groups.to_string()),
