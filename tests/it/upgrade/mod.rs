@@ -4,6 +4,7 @@ mod crashes;
 mod from_0_2_0;
 mod from_0_3_0;
 mod from_0_4_0;
+mod gate;
 mod interface;
 mod listings;
 mod many_jobs;
