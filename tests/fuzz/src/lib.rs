@@ -9,6 +9,7 @@ mod backups;
 mod claims;
 mod drive;
 mod enrolment;
+mod fields;
 mod filters;
 mod firewall;
 mod frames;
@@ -67,13 +68,14 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 37] = [
+pub const TARGETS: [Target; 38] = [
     Target { name: "answers", read: answers::read, seeds: answers::seeds },
     Target { name: "backups", read: backups::read, seeds: backups::seeds },
     Target { name: "claims", read: claims::read, seeds: claims::seeds },
     Target { name: "remotes", read: remotes::read, seeds: remotes::seeds },
     Target { name: "ganeti", read: ganeti::read, seeds: ganeti::seeds },
     Target { name: "enrolment", read: enrolment::read, seeds: enrolment::seeds },
+    Target { name: "fields", read: fields::read, seeds: fields::seeds },
     Target { name: "filters", read: filters::read, seeds: filters::seeds },
     Target { name: "frames", read: frames::read, seeds: frames::seeds },
     Target { name: "ganeti-exports", read: ganeti_exports::read, seeds: ganeti_exports::seeds },
