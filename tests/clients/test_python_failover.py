@@ -83,3 +83,9 @@ def test_a_gap_in_the_events_is_reported(cluster):
             next(client.events(after="0"))
         gaps = []
         assert next(client.events(after="0", on_gap=lambda: gaps.append(1))).id and gaps == [1]
+
+
+def test_an_old_master_is_refused(cluster):
+    old = v1.ClusterInfo(version="0.3.0").SerializeToString()
+    with Relay(cluster, lambda *_: old) as relay, pytest.raises(muster.Refused, match="Muster 0.3.0.*upgrade"):
+        muster.connect(relay.socket)

@@ -1,4 +1,4 @@
-"""Finds the master among the candidates."""
+"""Finds the master among the candidates, and checks its release."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from urllib.parse import quote
 import grpc
 
 from muster import v1
+from muster._errors import Refused
 from muster._settings import Settings, is_host_and_port
 from muster._status import Status
 
@@ -54,7 +55,7 @@ class Search:
                 self._probe(address)
             while address := self._next_answer():
                 try:
-                    self._probes[address][1].result()
+                    _check_release(self._probes[address][1].result().version)
                     return self._probes.pop(address)[0]
                 except grpc.RpcError as error:
                     self._failures[address] = status = Status.of(error)
@@ -103,3 +104,10 @@ def _open_channel(address: str, tls: grpc.ChannelCredentials | None) -> grpc.Cha
         name = ("grpc.ssl_target_name_override", "muster-master")
         return grpc.secure_channel(f"dns:///{address}", tls, [*_CHANNEL_OPTIONS, name])
     return grpc.insecure_channel(f"unix:{quote(address)}", [*_CHANNEL_OPTIONS, ("grpc.default_authority", "localhost")])
+
+
+def _check_release(release: str) -> None:
+    if [int(number) for number in re.findall(r"[0-9]+", release)[:2]] < [0, 4]:
+        raise Refused(
+            f"the master runs Muster {release}, which would ignore parts of a request: upgrade it to 0.4.0 or later"
+        )
