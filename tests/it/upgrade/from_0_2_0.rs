@@ -34,8 +34,10 @@ pub(super) fn opens_whole(recorded: &Recorded) {
     wait_for("the backlog is delivered", || list(cluster, "node list -o hook_backlog node3") == ["0"]);
     assert_eq!(fs::read_to_string(cluster.node_dir(3).join("state/started")).unwrap(), "db1\n");
     compare(recorded, |_| true, &[]);
+    // The copy that is made when the level rises has no log. The one from an older release's first start must outlast it.
+    let file = if recorded.release == super::V0_4_0 { "cluster.db" } else { "log.db" };
     for node in 1..=3 {
-        let copy = cluster.node_dir(node).join(format!("state/master.before-{VERSION}/log.db"));
+        let copy = cluster.node_dir(node).join(format!("state/master.before-{VERSION}/{file}"));
         wait_for("the candidate has a copy for a rollback", || copy.exists());
     }
 }

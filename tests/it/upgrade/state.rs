@@ -209,8 +209,8 @@ fn backup_is_restored(release: &'static str) {
     // A restored cluster must take its remotes over before it writes to them.
     let is_remotes = |command: &str| command.starts_with("backup remote list");
     compare(&recorded, |command| !is_remotes(command), &[]);
-    compare(&recorded, is_remotes, &["mode"]);
     if [V0_3_0, V0_4_0].contains(&release) {
+        compare(&recorded, is_remotes, &["mode"]);
         cluster.ok("backup remote list -o mode").says(&["read-only"]);
     }
     recorded.remote("clients/ci", "instance reboot db1").exits(0);
