@@ -44,7 +44,10 @@ fn first_disk(cluster: &Cluster, instance: &str) -> Vec<u8> {
 }
 
 fn security_groups_decide(cluster: &Cluster) {
-    // front1 has its group from its network, and back1 from its NIC.
+    // front1 has its group from its network, and back1 from its NIC. Their NICs were recorded in a mode without a firewall.
+    for name in ["front1", "back1"] {
+        cluster.ok(&format!("instance modify --net 0:mode=bridged,link=br0 {name}"));
+    }
     cluster.ok("firewall explain front1 back1 tcp/5432").says(&["allowed by www", "allowed by sql"]);
     cluster.ok("firewall explain 198.51.100.7 back1 tcp/22");
     cluster.gnt("firewall explain front1 back1 tcp/22").exits(1);
