@@ -10,9 +10,9 @@ use std::{
 
 use rusqlite::Connection;
 
-use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, VERSION, recorded::unpack};
+use super::{BEFORE_RAFT, FIRST_RAFT, V0_2_0, V0_3_0, VERSION, previous, recorded::unpack};
 use crate::harness::{
-    cluster::{devcluster_program, run, wait_for},
+    cluster::{Cluster, devcluster_program, run, wait_for},
     python::tests_dir,
 };
 
@@ -80,6 +80,31 @@ fn files(directory: &Path) -> Content {
     found
 }
 
+fn compile_kill_at(library: &Path) {
+    let mut compile = Command::new("cc");
+    compile.args(["-shared", "-fPIC", "-o"]).arg(library).arg(tests_dir().join("it/upgrade/kill_at.c"));
+    run(compile).exits(0);
+}
+
+/// Runs node1's master daemon until it kills itself at `point` or has raised the level. Returns whether it was killed.
+fn is_killed_while_raising(cluster: &Cluster, point: usize) -> bool {
+    let mut command = Command::new(devcluster_program().with_file_name("muster-masterd"));
+    command.arg("--config").arg(cluster.node_dir(1).join("masterd.toml"));
+    command.env("KILL_AT", point.to_string()).env("LD_PRELOAD", cluster.dir().join("kill_at.so"));
+    let log = fs::File::options().create(true).append(true).open(cluster.dir().join("raising.log")).unwrap();
+    let mut child = command.stdout(Stdio::null()).stderr(log).spawn().unwrap();
+    // The trail is read from the store, after the entry has been applied.
+    let is_raised = || cluster.gnt("cluster audit --action RaiseLevel").stdout.contains("level 6");
+    let mut is_killed = false;
+    wait_for("the daemon is killed or has raised the level", || {
+        is_killed = child.try_wait().unwrap().is_some();
+        is_killed || is_raised()
+    });
+    child.kill().unwrap();
+    assert_eq!(child.wait().unwrap().signal(), Some(libc::SIGKILL));
+    is_killed
+}
+
 /// One daemon of node1, without a network.
 struct Host {
     temp: tempfile::TempDir,
@@ -91,12 +116,7 @@ impl Host {
         let host =
             Host { temp: tempfile::Builder::new().prefix("muster-").tempdir_in("/tmp").unwrap(), daemon };
         unpack(release, host.temp.path());
-        let mut compile = Command::new("cc");
-        compile
-            .args(["-shared", "-fPIC", "-o"])
-            .arg(host.path("kill_at.so"))
-            .arg(tests_dir().join("it/upgrade/kill_at.c"));
-        run(compile).exits(0);
+        compile_kill_at(&host.path("kill_at.so"));
         let places = ["state", "run", "hooks", "storage", "os", "export"];
         let places = places.map(|name| format!("{name}_dir = {:?}\n", host.path("host").join(name)));
         fs::write(host.path("config.toml"), format!("name = 'node1'\n{}", places.concat())).unwrap();
@@ -176,6 +196,48 @@ mod labs {
 
 mod long {
     use super::*;
+
+    #[test]
+    fn raising_the_level_survives_kills() {
+        let cluster = &Cluster::of_build(&previous::programs(), &["--nodes", "1"], |_| {});
+        for name in ["web1", "web2", "web3"] {
+            previous::gnt(cluster, &format!("instance add -t file -n node1 -s 1M -o none {name}")).exits(0);
+        }
+        previous::stop(cluster, "master");
+        previous::upgrade(cluster, "node1");
+        compile_kill_at(&cluster.dir().join("kill_at.so"));
+        let state = cluster.node_dir(1).join("state");
+        let (old, copy) = (store(&state.join("master")), state.join(format!("master.before-{VERSION}")));
+
+        // The first kills lead up to the commit. Every start after it applies that entry again, so the count starts anew.
+        let is_committed = || {
+            fs::read_to_string(cluster.dir().join("raising.log"))
+                .unwrap()
+                .contains("raised the cluster's level")
+        };
+        assert!(
+            (1..)
+                .step_by(3)
+                .find(|point| !is_killed_while_raising(cluster, *point) || is_committed())
+                .is_some()
+        );
+        let mut partial_copies = 0;
+        for _ in (1..).take_while(|point| is_killed_while_raising(cluster, *point)) {
+            partial_copies += usize::from(state.join(format!("master.before-{VERSION}.partial")).exists());
+        }
+        assert!(partial_copies > 0, "no kill has interrupted the copy");
+
+        let instances = |content: Content| {
+            Vec::from_iter(content.into_iter().filter(|(key, _)| key.starts_with("instance/")))
+        };
+        assert_eq!(store(&copy)["format"], b"5");
+        assert_eq!(instances(old.clone()).len(), 3);
+        assert!(instances(store(&copy)) == instances(old.clone()));
+        assert!(instances(store(&state.join("master"))) == instances(old));
+        cluster.devcluster(&["start", "master"]).exits(0);
+        assert_eq!(cluster.info().level, 6);
+        cluster.ok("instance remove -f web2");
+    }
 
     #[test]
     fn the_store_of_5759b74_survives_kills_during_its_migration() {

@@ -379,6 +379,20 @@ mod long {
         copies_are_identical(cluster, "web1");
     }
 
+    /// Of two candidates only the master votes, so a hand-over moves the vote and needs an election.
+    #[test]
+    fn two_candidates_of_different_releases_hand_over_in_both_directions() {
+        let cluster = &Cluster::of_build(&previous::programs(), &["--nodes", "3", "--masters", "2"], |_| {});
+        replace_host(cluster, 2, upgrade);
+        for (turn, node) in [2, 1, 2, 1].into_iter().enumerate() {
+            master_among(cluster, &[1, 2]);
+            cluster.gnt_at(node, "cluster master-failover -f").exits(0);
+            assert_eq!(master_among(cluster, &[1, 2]), node);
+            cluster.ok(&format!("cluster add-tags turn{turn}"));
+        }
+        assert_eq!(cluster.ok("cluster list-tags").stdout, "turn0\nturn1\nturn2\nturn3\n");
+    }
+
     #[test]
     fn before_the_level_rises_the_old_programs_suffice_to_go_back() {
         let cluster = &without_guests();
