@@ -9,6 +9,7 @@ use crate::{
         tools::not_run,
     },
     single_files,
+    upgrade::previous,
 };
 
 /// Its first five rounds are of five different kinds.
@@ -47,6 +48,12 @@ mod labs {
     #[test]
     fn the_seed_of_the_commit_loses_no_data() {
         loses_no_data(100 + crate::seeds::of_commit(), &[]);
+    }
+
+    #[test]
+    fn an_upgrade_among_jobs_and_faults_loses_no_data() {
+        // An even seed has three master candidates.
+        loses_no_data(FIXED_SEED + 1, &["--previous", previous::programs().to_str().unwrap()]);
     }
 
     #[test]

@@ -17,7 +17,7 @@ from deck import Decks
 from faults import FAULTS
 from obstacles import OBSTACLES
 from report import Finding, Report
-from rounds import ROUNDS
+from rounds import ROUNDS, upgrade
 
 TABLES = [ROUNDS, ACTIONS, FAULTS, OBSTACLES]
 # Then a new cluster starts with the next seed, so that a finding has a short history.
@@ -39,6 +39,7 @@ def parse_options():
     add("--only", type=names, default=set(), metavar="NAMES", help="use no others from the tables of these names")
     add("--skip", type=names, default=set(), metavar="NAMES", help="do not use these")
     add("--guestfs", type=Path, metavar="FILE", help="read single files too, with the variables for libguestfs in FILE")
+    add("--previous", type=Path, metavar="DIR", help="start with the previous release's programs in DIR, and upgrade")
     add("--keep-going", action="store_true", help="after a finding, continue with a new cluster and the next seed")
     add("--verbose", action="store_true", help="print the event log")
     options = parser.parse_args()
@@ -55,14 +56,15 @@ def parse_options():
     return options
 
 
-async def play(soak, deadline):
+async def play(soak, deadline, previous):
     rounds = Decks(soak.stream("rounds"), soak.report)
-    await soak.cluster.up()
+    await soak.cluster.up(previous)
     async with asyncio.TaskGroup() as tasks:
         watcher = tasks.create_task(soak.processes.watch())
         await repair.settle(soak)
         for number in itertools.count(1):
-            play_round, soak.random = rounds.draw(ROUNDS), soak.stream(f"round {number}")
+            play_round = upgrade if previous and number == 1 else rounds.draw(ROUNDS)
+            soak.random = soak.stream(f"round {number}")
             soak.report.log(f"--- round {number}: {play_round.__name__}")
             await play_round(soak)
             soak.report.log("--- settling")
@@ -81,14 +83,14 @@ def describe(error):
     return str(error) if isinstance(error, Finding) else "".join(traceback.format_exception(error))
 
 
-async def run_seed(seed, programs, deadline, report):
+async def run_seed(seed, options, deadline, report):
     """Returns whether the seed has passed. If not, the cluster's files are kept with the event log."""
-    cluster, finding = Cluster(programs, 1 if seed % 2 else 3, report), None
+    cluster, finding = Cluster(options.programs.resolve(), 1 if seed % 2 else 3, report), None
     print(f"seed {seed}: running in {cluster.dir}", flush=True)
     report.events.clear()
     soak = Soak(cluster, seed, report)
     try:
-        await play(soak, deadline)
+        await play(soak, deadline, options.previous)
     except (Finding, ExceptionGroup) as error:
         finding = describe(error)
         report.log(f"finding: {finding}")
@@ -109,7 +111,7 @@ async def main(options):
     report, began = Report(options.verbose), time.monotonic()
     end = began + options.seconds
     for seed in itertools.count(options.seed):
-        passed = await run_seed(seed, options.programs.resolve(), min(end, time.monotonic() + CLUSTER_S), report)
+        passed = await run_seed(seed, options, min(end, time.monotonic() + CLUSTER_S), report)
         if time.monotonic() > end or not (passed or options.keep_going):
             break
     report.print_counts()

@@ -58,12 +58,14 @@ class Cluster:
         self.env = {name: value for name, value in os.environ.items() if name != "MUSTER_MASTER"}
         self.env |= {"MUSTER_DIR": str(self.dir), "MUSTER_SOCKET": str(self.dir / "node1/run/master.sock")}
 
-    async def up(self):
+    async def up(self, previous=None):
+        """Starts the daemons, from the directory `previous` if there is one. A restart always runs the current programs."""
         for node, host in self.hosts.items():
             (self.dir / node).mkdir()
             (self.dir / node / "netns").symlink_to(host.path)
         size = f"--nodes {len(NODES)} --masters {len(self.masters)}"
-        await self.control(f"up {size} --hypervisor qemu --hosts {NETWORK} --owner {os.getpid()}")
+        program = previous.resolve() / "muster-devcluster" if previous else "muster-devcluster"
+        output(await self.run(program, f"up {size} --hypervisor qemu --hosts {NETWORK} --owner {os.getpid()}"))
         await self.insist("cluster modify --accel tcg")
         if os.environ.get("MUSTER_TEST_IOTHREADS"):
             await self.insist("cluster modify -H disk_iothreads=true")

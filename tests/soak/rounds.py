@@ -9,7 +9,7 @@ import faults
 import obstacles
 import reinstall
 import repair
-from cluster import FALLIBLE
+from cluster import FALLIBLE, NODES
 from deck import Table
 from report import Finding, eventually
 from shelf import Shelf
@@ -206,3 +206,22 @@ async def restore(soak):
     await repair.complete(soak, repair.adopt)
     await repair.complete(soak, reinstall.rebuild)
     await cluster.insist("cluster watcher continue")
+
+
+async def upgrade(soak):
+    """The daemons of the previous release are replaced in any order. Faults hit the mixed cluster, and the level rises."""
+
+    async def old_level(soak):
+        info = await soak.cluster.query("cluster info")
+        if info["hosts_to_upgrade"] or "RaiseLevel" not in str(await soak.cluster.query("cluster audit --action RaiseLevel")):
+            yield f"the level is still {info['level']}; hosts to upgrade: {info['hosts_to_upgrade']}"
+
+    daemons = [(node, node) for node in NODES] + list(soak.cluster.masters.items())
+    soak.random.shuffle(daemons)
+    async with workload(soak, at_least=2):
+        for position, (node, daemon) in enumerate(daemons):
+            await faults.restart(soak, node, daemon)
+            await soak.pause(1, 4)
+            if position == len(daemons) // 2:
+                await strike(soak, 2)
+    await repair.complete(soak, repair.repair_nodes, old_level)
