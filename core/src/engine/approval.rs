@@ -2,7 +2,8 @@
 //!
 //! Each round compares its effects with those of the round before, and forgets the retries if they differ. A retry names only
 //! the job, so one that follows such a change may still mean the earlier effects. It counts only if the job has already
-//! answered a retry of the same user with the news of the change.
+//! answered a retry of the same user with the news of the change. The retry whose round finds the change was answered too early
+//! for that.
 //!
 //! The job's log is the record of both the change and those answers.
 
@@ -12,8 +13,7 @@ use self::outline::Outline;
 use super::{Engine, Job, LOG_LINES_MAX, Level, LogEntry, LogLine, Now};
 use crate::access::Caller;
 
-/// Stored jobs have these texts, so a change of their wording must keep recognizing them. Two are followed by a user's name.
-pub(super) const RETRY_REQUESTED: &str = "retry requested by ";
+/// Stored jobs have these texts, so a change of their wording must keep recognizing them. The second precedes a user's name.
 const CHANGED: &str = "the job's effects have changed: earlier retries do not count as approvals";
 const NOTIFIED: &str = "review the changed effects, and retry again to approve them: ";
 
@@ -24,11 +24,7 @@ const LOG_LINES_FOR_APPROVALS: usize = LOG_LINES_MAX / 2;
 ///
 /// It is not stored. If the master changes while the job looks for nodes, its effects count as changed.
 #[derive(Debug, Clone)]
-pub(super) struct LastRound {
-    outline: Option<Outline>,
-    /// The user whose retry has started the next round.
-    requester: Option<String>,
-}
+pub(super) struct LastRound(Option<Outline>);
 
 fn text_of(line: &LogLine) -> &str {
     if let LogEntry::Text(text) = &line.entry { text } else { "" }
@@ -70,16 +66,10 @@ impl Engine {
     /// Remembers the effects of a job that was deferred, before its plan is replaced.
     pub(super) fn remember_round(&mut self, id: u64) {
         let job = &self.jobs[&id];
-        let (Some(deferral), Some(prepared)) = (&job.deferral, job.prepared()) else { return };
-        if prepared.is_unplaced() {
-            return;
+        let Some(prepared) = job.prepared() else { return };
+        if job.deferral.is_some() && !prepared.is_unplaced() {
+            self.last_rounds.insert(id, LastRound(Outline::of(prepared)));
         }
-        let requester = match job.log.last() {
-            Some(line) if deferral.is_retry_requested => text_of(line).strip_prefix(RETRY_REQUESTED),
-            Some(_) | None => None,
-        };
-        let round = LastRound { outline: Outline::of(prepared), requester: requester.map(str::to_owned) };
-        self.last_rounds.insert(id, round);
     }
 
     /// Forgets a job's retries unless its new plan has the effects of the last one. Returns whether it did.
@@ -87,9 +77,8 @@ impl Engine {
         if self.jobs[&id].deferral.is_none() {
             return false;
         }
-        let last = self.last_rounds.remove(&id);
-        if let Some(LastRound { outline: Some(outline), .. }) = &last
-            && Outline::of(self.jobs[&id].work().0).as_ref() == Some(outline)
+        if let Some(LastRound(Some(outline))) = self.last_rounds.remove(&id)
+            && Outline::of(self.jobs[&id].work().0) == Some(outline)
         {
             return false;
         }
@@ -101,9 +90,6 @@ impl Engine {
         // One line serves for all changes until somebody is notified. A placement can change in every round.
         if job.notified_users().is_none_or(|users| !users.is_empty()) {
             job.log_for_approvals(CHANGED.to_owned(), now);
-        }
-        if let Some(user) = last.and_then(|round| round.requester) {
-            job.notify_of_change(&user, now);
         }
         true
     }

@@ -10,8 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    Engine, ErrorKind, Job, JobError, JobPhase, Level, LogEntry, Now, Outcome, approval::RETRY_REQUESTED,
-    operation_file::object_uuid,
+    Engine, ErrorKind, Job, JobError, JobPhase, Level, LogEntry, Now, Outcome, operation_file::object_uuid,
 };
 use crate::{
     access::Caller,
@@ -219,7 +218,7 @@ impl Engine {
             return;
         }
         let job = self.job_mut(id);
-        job.log_while_deferred(Level::Info, format!("{RETRY_REQUESTED}{user}"), now);
+        job.log_while_deferred(Level::Info, format!("retry requested by {user}"), now);
         let is_approval = job.why_no_approval(&caller).is_none();
         let deferral = job.deferral.as_mut().expect("only a job that was deferred is retried");
         deferral.is_retry_requested = true;

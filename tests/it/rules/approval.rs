@@ -54,6 +54,14 @@ fn retry_approves(cluster: &Cluster, id: u64) -> bool {
     succeeds_in_next_round(cluster, id, attempt_ms)
 }
 
+/// Retries a job whose effects have changed. The command must say so, and approve nothing.
+#[track_caller]
+fn retry_tells_of_the_change(cluster: &Cluster, id: u64) {
+    let attempt_ms = next_attempt_ms(cluster, id);
+    cluster.ok(&format!("job retry {id}")).says(&["no approval", "effects have changed"]);
+    assert!(!succeeds_in_next_round(cluster, id, attempt_ms));
+}
+
 fn disks(cluster: &Cluster) -> String {
     cluster.ok("instance list --no-headers -o disk.names db").stdout.trim().to_owned()
 }
@@ -70,6 +78,8 @@ fn w7_changed_effects_void_a_retry_and_the_job_asks_again() {
     assert_eq!(disks(&cluster), "root,ledger");
     assert_eq!(cluster.job(second).deferral.unwrap().retried_by, [""; 0]);
     cluster.ok(&format!("job info {second}")).says(&["destroy disk ledger", "effects have changed"]);
+    // The approver may not have looked again, because the first retry was answered like any other.
+    retry_tells_of_the_change(&cluster, second);
     assert!(retry_approves(&cluster, second));
     assert_eq!(disks(&cluster), "root");
 }
@@ -99,6 +109,7 @@ fn w7_other_objects_under_the_same_words_void_a_retry() {
         }
         assert!(!retry_approves(&cluster, id), "{line}");
         assert_eq!(cluster.job(id).effects, shown, "{line}");
+        retry_tells_of_the_change(&cluster, id);
         assert!(retry_approves(&cluster, id), "{line}");
     }
 }
