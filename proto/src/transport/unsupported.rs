@@ -13,7 +13,7 @@ use http_body::Frame;
 use muster_core::refusal::Refusal;
 use muster_host::{Level, VERSION};
 use prost::Message;
-use tonic::{Status, body::Body, codegen::Bytes};
+use tonic::{Code, Status, body::Body, codegen::Bytes};
 
 use super::{
     cause::{unmet, with_reason},
@@ -27,7 +27,11 @@ const OPERATION: &str = "Operation";
 
 /// Refuses a part of a request that this daemon does not know.
 pub fn unknown(part: &str) -> Status {
-    incompatible(format!("this daemon runs Muster {VERSION}, which does not know {part}: upgrade its host"))
+    let text = format!(
+        "this daemon runs Muster {VERSION}, which does not know {part}: correct the request, or upgrade its host"
+    );
+    // A master takes the mark for an answer of the node, and not for its silence.
+    Status::with_metadata(Code::InvalidArgument, text, incompatible(String::new()).metadata().clone())
 }
 
 /// Refuses something that the cluster's level lacks. `hosts` is empty where they are not known.
