@@ -44,10 +44,8 @@ fn first_disk(cluster: &Cluster, instance: &str) -> Vec<u8> {
 }
 
 fn security_groups_decide(cluster: &Cluster) {
-    // front1 has its group from its network, and back1 from its NIC. Their NICs were recorded in a mode without a firewall.
-    for name in ["front1", "back1"] {
-        cluster.ok(&format!("instance modify --net 0:mode=bridged,link=br0 {name}"));
-    }
+    // front1 has its group from its network, and back1 from its NIC. They use their networks' bridges only if the default mode has one.
+    cluster.ok("cluster modify -N mode=bridged,link=br0");
     cluster.ok("firewall explain front1 back1 tcp/5432").says(&["allowed by www", "allowed by sql"]);
     cluster.ok("firewall explain 198.51.100.7 back1 tcp/22");
     cluster.gnt("firewall explain front1 back1 tcp/22").exits(1);
@@ -56,6 +54,7 @@ fn security_groups_decide(cluster: &Cluster) {
     run(cluster.gnt_command(&change)).exits(0);
     cluster.ok("firewall explain front1 back1 tcp/22");
     with_token(cluster, "clients/alice", "firewall remove shop.own").exits(0);
+    cluster.ok("cluster modify -N mode=default,link=default");
 }
 
 fn only_its_project_uses_an_image(cluster: &Cluster) {
