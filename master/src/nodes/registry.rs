@@ -149,6 +149,11 @@ impl NodeRegistry {
         }
     }
 
+    /// Returns the level below which nodes are refused.
+    pub fn level(&self) -> muster_host::Level {
+        self.inner.shared.settings.level.get()
+    }
+
     /// The node on this host, member or not.
     pub fn local(&self) -> NodeClient {
         self.inner.local.clone()

@@ -1,6 +1,6 @@
 //! The cluster's level: nothing new is accepted while a host runs the previous release, and nothing unknown is ever ignored.
 
-use std::path::Path;
+use std::{path::Path, process::Command};
 
 use muster_proto::v1;
 use muster_tests::rpc::{self, RpcError};
@@ -13,7 +13,7 @@ use crate::{
     backups::list,
     harness::{
         ask,
-        cluster::{Cluster, wait_for},
+        cluster::{Cluster, start, wait_for},
     },
 };
 
@@ -67,7 +67,7 @@ fn submit(socket: &Path, operation: Operation) -> Result<v1::SubmitResponse, Sta
 
 /// Submits the made-up field and the made-up operation to a node's master daemon, and expects refusals with this text.
 #[track_caller]
-fn both_are_refused(cluster: &Cluster, node: u32, text: &str) {
+fn both_are_refused(cluster: &Cluster, node: u32, code: Code, text: &str) {
     let jobs = cluster.jobs().len();
     for (part, operation) in [
         (
@@ -77,7 +77,7 @@ fn both_are_refused(cluster: &Cluster, node: u32, text: &str) {
         ("operation 9000", Operation { instance_shutdown: None, made_up: shutdown("web1", false) }),
     ] {
         let refusal = submit(&socket(cluster, node), operation).unwrap_err();
-        assert_eq!(refusal.code(), Code::FailedPrecondition, "{refusal:?}");
+        assert_eq!(refusal.code(), code, "{refusal:?}");
         assert!(refusal.message().contains(part) && refusal.message().ends_with(text), "{refusal:?}");
     }
     assert_eq!(cluster.jobs().len(), jobs);
@@ -90,7 +90,7 @@ fn no_daemon_ignores_a_field_that_it_does_not_know() {
     cluster.ok("instance add -t file -n node1 -s 1M -o none web1");
     assert_eq!(cluster.info().level, 6);
     for node in [1, 2] {
-        both_are_refused(&cluster, node, "upgrade its host");
+        both_are_refused(&cluster, node, Code::InvalidArgument, "upgrade its host");
     }
     // Its made-up field is unknown in every message.
     let unknown = InstanceShutdown { instance: String::new(), made_up: true };
@@ -139,11 +139,16 @@ mod long {
         upgrade_candidate(cluster, 3);
         wait_for("node3 follows", || ask::master(&socket(cluster, 3)).is_some());
         // The old master would ignore the field.
-        both_are_refused(cluster, 3, "gnt-node list names the hosts that are left");
+        both_are_refused(cluster, 3, Code::FailedPrecondition, "gnt-node list names the hosts that are left");
 
         [2, 1].into_iter().for_each(|node| upgrade_candidate(cluster, node));
         leads_and_waits_for(cluster, 1, &["node4", "node5"]);
-        both_are_refused(cluster, 1, "until every host runs Muster 0.5.0: upgrade node4, node5");
+        both_are_refused(
+            cluster,
+            1,
+            Code::FailedPrecondition,
+            "until every host runs Muster 0.5.0: upgrade node4, node5",
+        );
         cluster.ok("cluster info").says(&["5 (hosts to upgrade: node4, node5)"]);
 
         // An unreachable host counts, and an offline one does not.
@@ -156,7 +161,7 @@ mod long {
             cluster.gnt("cluster audit --action RaiseLevel").stdout.contains("level 6")
         });
         assert_eq!(cluster.info().level, 6);
-        both_are_refused(cluster, 1, "upgrade its host");
+        both_are_refused(cluster, 1, Code::InvalidArgument, "upgrade its host");
 
         previous::start_old(cluster, &["node5"]);
         cluster.gnt("node modify --offline no node5");
@@ -164,6 +169,18 @@ mod long {
         cluster.gnt("cluster verify").says(&["ENODEVERSION", "upgrade node5"]).does_not_say("unreachable");
         upgrade(cluster, "node5");
         wait_for("node5 is back", || list(cluster, "node list node5", "state") == "online");
+    }
+
+    #[test]
+    fn a_host_below_the_level_cannot_join_until_it_is_upgraded() {
+        let cluster = Cluster::with(&["--nodes", "2", "--bare"]);
+        cluster.ok("cluster init --hypervisor fake dev");
+        let mut join = Command::new(previous::programs().join("muster-noded"));
+        join.args(["join", "--token-file", "-", "--config"]).arg(cluster.node_dir(2).join("noded.toml"));
+        let refusal = start(join, &cluster.ok("node token create").stdout).finish().exits(1);
+        refusal.says(&["node2", "Muster 0.4.0", "needs 0.5.0"]);
+        cluster.join(2);
+        cluster.ok("node add node2");
     }
 
     #[test]
@@ -183,8 +200,14 @@ mod long {
         wait_for("the level is raised", || cluster.info().level == 6);
         cluster.ok("cluster add-tags raised");
         // The old candidate has not received an entry that it cannot apply, and catches up once it is upgraded.
+        cluster.gnt("node modify --offline no node3");
+        wait_for("verify names the remedy", || {
+            cluster
+                .gnt("cluster verify")
+                .stdout
+                .contains("will not be updated until muster-masterd is upgraded")
+        });
         upgrade_candidate(cluster, 3);
-        cluster.ok("node modify --offline no node3");
         leads_and_waits_for(cluster, 3, &[]);
         assert_eq!(cluster.ok("cluster list-tags").stdout, "committed\nraised\n");
     }

@@ -91,7 +91,7 @@ async fn raise(handle: &ClusterHandle, candidate: &Candidate) {
     let entry = Entry {
         action: "RaiseLevel".to_owned(),
         result: "success".to_owned(),
-        detail: format!("level {number}: every host runs Muster {release} or later"),
+        detail: format!("level {number}: every host that is not offline runs Muster {release} or later"),
         ..Entry::default()
     };
     let commit =

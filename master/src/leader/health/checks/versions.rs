@@ -55,6 +55,9 @@ pub(super) fn candidate_findings(term: &LeaderState, cluster: &Cluster, findings
 
 fn is_outdated(term: &LeaderState, cluster: &Cluster, node: &str) -> bool {
     let name = cluster.nodes.keys().find(|name| name.as_str() == node);
+    if name.is_some_and(|name| term.handle.nodes.is_incompatible(name)) {
+        return true;
+    }
     let state = name.and_then(|name| term.handle.nodes.state(name));
     let needed = term.candidate.level.get().release;
     state.is_some_and(|(state, _)| {

@@ -121,7 +121,9 @@ fn status(error: &EnrolError) -> Status {
     match error {
         EnrolError::Request(_) => Status::invalid_argument(text),
         EnrolError::Token | EnrolError::TokenOfOther(_) => Status::permission_denied(text),
-        EnrolError::BeingAdded(_) | EnrolError::OtherKey { .. } => Status::failed_precondition(text),
+        EnrolError::BeingAdded(_) | EnrolError::OtherKey { .. } | EnrolError::TooOld { .. } => {
+            Status::failed_precondition(text)
+        }
         EnrolError::TooManyHosts | EnrolError::TooManyTokens => Status::resource_exhausted(text),
         EnrolError::NotPending(_) => Status::not_found(text),
         EnrolError::Random(_) | EnrolError::Ca(_) => Status::internal(text),

@@ -8,7 +8,7 @@ use std::{
 };
 
 use muster_core::{edit::ConfigPart, facts::NodeFacts, model::Cluster, names::NodeName, ops};
-use muster_host::{hex_bytes, lock};
+use muster_host::{hex_bytes, is_older_release, lock};
 use muster_proto::{transport::Identity, v1};
 use tokio::sync::{Semaphore, watch};
 use tonic::Status;
@@ -53,6 +53,10 @@ pub enum EnrolError {
     /// The host is being added just now.
     #[error("{0} is currently being added to the cluster; try again when that has finished")]
     BeingAdded(NodeName),
+    #[error(
+        "{name} asked to join with Muster {release}, but this cluster needs {needed} or later: upgrade it, and run `muster-noded join` there again"
+    )]
+    TooOld { name: NodeName, release: String, needed: &'static str },
     /// Too many hosts are pending.
     #[error("{PENDING_MAX} hosts are already pending; add some of them (`gnt-node pending` lists them)")]
     TooManyHosts,
@@ -244,6 +248,7 @@ impl Enrolment {
             if let Some(node) = token.node.filter(|node| *node != host.name) {
                 return Err(EnrolError::TokenOfOther(node));
             }
+            this.check_release(&host)?;
             let expired = this.admit(&host, now_ms)?;
             let mut batch = Batch::default();
             batch.deletes.extend(expired.iter().map(keys::pending));
@@ -261,6 +266,19 @@ impl Enrolment {
             Ok((host, cluster))
         })
         .await
+    }
+
+    /// Refuses a host that the handshake would refuse. With a certificate, it would already count itself as a member by then.
+    fn check_release(&self, host: &PendingHost) -> Result<(), EnrolError> {
+        let needed = self.handle.nodes.level().release;
+        if is_older_release(&host.version, needed) {
+            return Err(EnrolError::TooOld {
+                name: host.name.clone(),
+                release: host.version.clone(),
+                needed,
+            });
+        }
+        Ok(())
     }
 
     /// Whether one more host may be pending; gives those that are too old.
@@ -299,6 +317,8 @@ impl Enrolment {
             let now_ms = this.now_ms();
             let host = this.state().hosts.get(&name).filter(|host| !host.expired(now_ms)).cloned();
             let mut host = host.ok_or_else(|| EnrolError::NotPending(name.clone()))?;
+            // The level may have been raised since it joined.
+            this.check_release(&host)?;
             let mut batch = Batch::default();
             match &host.signed {
                 Some(signed) if signed.node == uuid => return Ok(signed.clone()),

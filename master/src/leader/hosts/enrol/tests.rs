@@ -177,7 +177,7 @@ pub(super) fn request(node: &str, token: &str) -> EnrolRequest {
         data_csr_der: None,
         advertise_ip: None,
         port: 1811,
-        version: "0.1.0".to_owned(),
+        version: muster_host::VERSION.to_owned(),
         hooks_only: false,
         facts: [("cpus".to_owned(), "2".to_owned())].into(),
         host: None,
