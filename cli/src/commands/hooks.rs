@@ -186,7 +186,7 @@ mod tests {
         ] {
             let kind = |line: &str| {
                 let (_, asked) = asked(&words(line)).unwrap_or_else(|failure| panic!("{line}: {failure}"));
-                format!("{:?}", asked.operations)
+                asked.operations
             };
             assert_eq!(kind(line), kind(&format!("gnt {line}")));
             assert_eq!(kind(line), kind(&format!("gnt-{line} --submit")));
