@@ -269,6 +269,8 @@ impl Enrolment {
     }
 
     /// Refuses a host that the handshake would refuse. With a certificate, it would already count itself as a member by then.
+    ///
+    /// A pending host is not checked again, because it may have been upgraded since it asked.
     fn check_release(&self, host: &PendingHost) -> Result<(), EnrolError> {
         let needed = self.handle.nodes.level().release;
         if is_older_release(&host.version, needed) {
@@ -317,8 +319,6 @@ impl Enrolment {
             let now_ms = this.now_ms();
             let host = this.state().hosts.get(&name).filter(|host| !host.expired(now_ms)).cloned();
             let mut host = host.ok_or_else(|| EnrolError::NotPending(name.clone()))?;
-            // The level may have been raised since it joined.
-            this.check_release(&host)?;
             let mut batch = Batch::default();
             match &host.signed {
                 Some(signed) if signed.node == uuid => return Ok(signed.clone()),
