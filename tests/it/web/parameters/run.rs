@@ -119,15 +119,17 @@ impl Runner<'_> {
         let requests: Vec<Value> =
             all.map(|settings| section.request(&[dry_run, settings].concat())).collect();
         let result = |answer: &(u16, String)| match method.makes_jobs() && answer.0 == 200 {
-            true => format!("{:?}", job_of(self.cluster, answer).operation),
+            true => Ok(job_of(self.cluster, answer).operation),
             // The answer is a new UUID.
-            false if method.is("POST", "/2/filters") => answer.0.to_string(),
-            false => format!("{} {}", answer.0, answer.1.replace(|digit: char| digit.is_ascii_digit(), "")),
+            false if method.is("POST", "/2/filters") => Err(answer.0.to_string()),
+            false => {
+                Err(format!("{} {}", answer.0, answer.1.replace(|digit: char| digit.is_ascii_digit(), "")))
+            }
         };
-        let results: Vec<String> = ask(self.web, 1, &requests).iter().map(result).collect();
+        let results = Vec::from_iter(ask(self.web, 1, &requests).iter().map(result));
         for (settings, result) in variants.iter().zip(&results[1..]) {
-            if *result != results[0] || result.starts_with("400") {
-                self.fail(section, &format!("{settings:?} gives {result}, not {}", results[0]));
+            if *result != results[0] || result.as_ref().is_err_and(|text| text.starts_with("400")) {
+                self.fail(section, &format!("{settings:?} gives {result:?}, not {:?}", results[0]));
             }
         }
     }
