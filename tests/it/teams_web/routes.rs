@@ -206,6 +206,8 @@ fn crawl(web: &Web, user: &str) -> BTreeSet<String> {
         assert!(reply.status == 200 && leaks(user, "", &reply).is_empty(), "{path}: {}", reply.text);
         let links = reply.text.split("href=\"").filter_map(|rest| Some(rest.split_once('"')?.0));
         let links = links.filter(|link| link.starts_with("/console")).map(|link| link.replace("&amp;", "&"));
+        // A backup's files need libguestfs: `backup_files` opens those pages.
+        let links = links.filter(|link| !link.contains("/files?"));
         waiting.extend(links.filter(|link| known.insert(link.split('?').next().unwrap().to_owned())));
     }
     known

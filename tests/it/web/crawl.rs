@@ -66,9 +66,10 @@ fn crawl(browser: &Browser, start: &[String]) -> BTreeSet<String> {
         with_markup += usize::from(page["text"].as_str().unwrap().contains("<img"));
         let texts = |name: &str| serde_json::from_value::<Vec<String>>(page[name].clone()).unwrap();
         buttons.extend(texts("buttons"));
-        waiting.extend(
-            texts("links").into_iter().filter(|it| !it.contains("sort=") && known.insert(it.clone())),
-        );
+        // A backup's files need libguestfs: `teams_web::backup_files` opens those pages.
+        let links =
+            texts("links").into_iter().filter(|link| !link.contains("sort=") && !link.contains("/files?"));
+        waiting.extend(links.filter(|link| known.insert(link.clone())));
     }
     assert!(with_markup >= 8, "only {with_markup} pages show the markup");
     buttons
