@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use muster_host::lock;
-use muster_proto::transport::{no_master, not_a_candidate, redirect};
+use muster_proto::transport::{names_another_master, no_master, not_a_candidate, redirect};
 use muster_replica::{Contact, Replica, State};
 use tokio::{
     runtime::Handle,
@@ -97,12 +97,11 @@ impl Candidate {
                 sleep(PARTING_LIMIT).await;
             } => None,
         };
-        let answer = answer.unwrap_or_else(|| Status::unavailable(MOVED).into_http());
         let moved = async {
             replaced(replica, leader).await;
             Status::unavailable(MOVED)
         };
-        answer.map(|body| Interruptible::body(body, moved))
+        for_the_caller(answer).map(|body| Interruptible::body(body, moved))
     }
 
     fn to_master(&self, leader: &Contact) -> Option<Channel> {
@@ -114,6 +113,16 @@ impl Candidate {
         }
         known.as_ref().map(|(_, channel)| channel.clone())
     }
+}
+
+/// Returns the master's answer, or a refusal that clients retry if the master has changed.
+///
+/// A former master may learn of its successor before this member does. Its redirection would end a local caller's retries.
+fn for_the_caller(answer: Option<http::Response<Body>>) -> http::Response<Body> {
+    let redirects = |answer: &http::Response<Body>| {
+        Status::from_header_map(answer.headers()).is_some_and(|status| names_another_master(&status))
+    };
+    answer.filter(|answer| !redirects(answer)).unwrap_or_else(|| Status::unavailable(MOVED).into_http())
 }
 
 fn silent(master: &Contact) -> Status {
@@ -131,4 +140,22 @@ async fn replaced(replica: Replica, leader: Contact) {
         now.is_some_and(|member| member.contact == leader)
     };
     drop(replica.watch().wait_for(|state| !leads(state)).await);
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Code;
+
+    use super::*;
+
+    #[test]
+    fn the_redirection_of_a_former_master_is_passed_on_as_worth_a_retry() {
+        let code = |answer: Option<Status>| {
+            let passed_on = for_the_caller(answer.map(Status::into_http));
+            Status::from_header_map(passed_on.headers()).unwrap().code()
+        };
+        assert_eq!(code(Some(redirect("node2", "192.0.2.2:1810"))), Code::Unavailable);
+        assert_eq!(code(None), Code::Unavailable);
+        assert_eq!(code(Some(Status::failed_precondition("web1 is running"))), Code::FailedPrecondition);
+    }
 }
