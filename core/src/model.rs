@@ -114,6 +114,9 @@ pub struct Cluster {
     pub unconfirmed: Arc<Unconfirmed>,
     #[serde(default, skip_serializing_if = "Access::is_empty")]
     pub access: Access,
+    /// Whether the cluster still has the previous release's level. The master derives it from the store's format.
+    #[serde(skip)]
+    pub is_upgrading: bool,
 }
 
 /// What [`Cluster::resume_limit_ms`] is at first: an hour.

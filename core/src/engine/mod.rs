@@ -175,6 +175,8 @@ pub enum Input {
     ReplicasLost(Vec<ReplicaLoss>),
     /// The store may lack commits, after `master-failover --no-voting` or a restore.
     CommitsLost,
+    /// The cluster has got this release's level.
+    LevelRaised,
     /// The master has compared exports with the files on their node.
     ExportsChecked(Vec<(Uuid, ExportChange)>),
     /// The listing of a remote contradicts the configuration.
@@ -466,6 +468,7 @@ impl Engine {
             Input::Guards(node, reports) => self.guards_reported(node, &reports),
             Input::ReplicasLost(losses) => self.replicas_lost(losses),
             Input::CommitsLost => self.discard_proofs(),
+            Input::LevelRaised => self.level_raised(),
             Input::ExportsChecked(changes) => self.exports_checked(changes),
             Input::RemoteListed(change) => self.remote_listed(*change),
             Input::Confirmed(parts) => self.confirmed(parts),

@@ -310,6 +310,13 @@ impl Engine {
         }
     }
 
+    /// Lets later plans use what the previous release lacks. No stored field changes, so the serial stays.
+    pub(super) fn level_raised(&mut self) {
+        let Some(cluster) = &mut self.cluster else { return };
+        cluster.is_upgrading = false;
+        self.output.changes.config.insert(crate::edit::ConfigPart::Globals);
+    }
+
     /// Undoes a step and all before it, in reverse order; then the job ends with the outcome.
     pub(super) fn start_undo(&mut self, id: u64, index: usize, outcome: Outcome, now: Now) {
         self.job_mut(id).enter(Stage::Undo { index, outcome, is_stopped: false });

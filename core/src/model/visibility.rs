@@ -101,6 +101,7 @@ impl Cluster {
             },
             transition: None,
             unconfirmed: self.unconfirmed.clone(),
+            is_upgrading: self.is_upgrading,
             access: Access::from(Vec::from_iter(projects.iter().map(|it| Record::Project((*it).clone())))),
         }
     }

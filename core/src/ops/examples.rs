@@ -334,6 +334,7 @@ pub fn new_cluster() -> Cluster {
         offsite: Default::default(),
         transition: None,
         unconfirmed: Default::default(),
+        is_upgrading: false,
         access: Default::default(),
     }
 }

@@ -92,6 +92,7 @@ fn cluster_changes(old: &Cluster, new: &Cluster) -> Vec<Change> {
             exports: _,
             cleanups: _,
             unconfirmed: _,
+            is_upgrading: _,
             uuid,
             name,
             master,

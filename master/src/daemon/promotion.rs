@@ -83,6 +83,7 @@ impl Promotion<'_> {
         let (mut cluster, (mut jobs, finished)) = (cluster?, jobs?);
         let next_job = optional_record(&records, keys::NEXT_JOB)?;
         if let Some(cluster) = &mut cluster {
+            cluster.is_upgrading = self.candidate.level.get() != muster_host::Level::CURRENT;
             self.note_lost_commits(&mut store, &mut records, cluster)?;
             let local = &self.config.name;
             jobs.extend(election_job::job(cluster, local, &jobs, &finished, next_job, wall_clock_ms()));
@@ -117,9 +118,8 @@ impl Promotion<'_> {
             alive_ms,
             audit: optional_record(&records, keys::AUDIT)?,
         };
-        let local = self.config.name.clone();
-        let mut driver =
-            Driver::new(local, loaded, store, SystemClock::default(), RandomIds, self.failpoints);
+        let (local, clock) = (self.config.name.clone(), SystemClock::default());
+        let mut driver = Driver::new(local, loaded, store, clock, RandomIds, self.failpoints);
         cluster.iter().for_each(|it| driver.log_takeover(&it.master, term.epoch()));
         if records.contains_key(keys::COMMITS_LOST) {
             driver.handle(Command::Input(Input::CommitsLost));

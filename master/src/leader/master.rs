@@ -119,6 +119,7 @@ impl Master {
             offsite: Default::default(),
             transition: None,
             unconfirmed: Default::default(),
+            is_upgrading: false,
             access: Default::default(),
         })))
     }

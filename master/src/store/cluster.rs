@@ -255,6 +255,7 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
         tags: optional(records, keys::CLUSTER_TAGS)?.unwrap_or_default(),
         transition: optional(records, keys::TRANSITION)?,
         unconfirmed: optional(records, keys::UNCONFIRMED)?.unwrap_or_default(),
+        is_upgrading: false,
         roll: optional(records, keys::ROLL)?,
         backup_schedules: optional(records, keys::BACKUP_SCHEDULES)?.unwrap_or_default(),
         offsite: offsite(records)?,

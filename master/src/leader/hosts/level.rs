@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use muster_core::{model::Cluster, names::NodeName};
+use muster_core::{engine::Input, model::Cluster, names::NodeName};
 use muster_host::{Level, tasks};
 use muster_proto::convert::releases::daemon_releases;
 
@@ -88,6 +88,7 @@ async fn is_ready(handle: &ClusterHandle, candidate: &Candidate) -> bool {
 async fn raise(handle: &ClusterHandle, candidate: &Candidate) {
     let Level { number, release } = Level::CURRENT;
     candidate.level.raise(number);
+    handle.answer(Input::LevelRaised).await;
     let entry = Entry {
         action: "RaiseLevel".to_owned(),
         result: "success".to_owned(),

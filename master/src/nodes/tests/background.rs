@@ -66,6 +66,7 @@ pub(super) fn cluster(serial: u64, nodes: Vec<Node>) -> Cluster {
         offsite: Default::default(),
         transition: None,
         unconfirmed: Default::default(),
+        is_upgrading: false,
         access: Default::default(),
     }
 }
