@@ -1,4 +1,5 @@
-//! The `stop-guests` and `allow-guests` subcommands, which muster-guests.service runs beside the daemon.
+//! The subcommands that run beside the daemon: `stop-guests` and `allow-guests` for muster-guests.service, and
+//! `release-guests`.
 
 use std::{
     collections::BTreeSet,
@@ -44,6 +45,18 @@ pub enum GuestCommand {
     },
     /// Accept guests again after `stop-guests`.
     AllowGuests,
+    /// Let guests that reach neither their secondary nor a master continue without their replicas.
+    ///
+    /// First make sure that they have not been started on another node. Until this node reaches a master again, a failover
+    /// would lose their new writes.
+    ReleaseGuests {
+        /// The full names of the instances.
+        #[arg(value_name = "INSTANCE", required_unless_present = "all")]
+        instances: Vec<String>,
+        /// Release every guest that waits on this node.
+        #[arg(long, conflicts_with = "instances")]
+        all: bool,
+    },
 }
 
 fn parse_timeout(text: &str) -> Result<Duration, String> {
@@ -61,6 +74,9 @@ impl Subcommands for GuestCommand {
                 runtime.block_on(stop(config, timeout.saturating_add(more).min(TIMEOUT_MAX)))
             }
             GuestCommand::AllowGuests => runtime.block_on(allow(config)),
+            GuestCommand::ReleaseGuests { instances, all } => {
+                runtime.block_on(release(config, instances, all))
+            }
         };
         // A thread may hang on a guest's storage.
         runtime.shutdown_background();
@@ -190,5 +206,30 @@ async fn allow(config: &Config) -> Result<(), PartError> {
         }
     }
     print("this node accepts guests");
+    Ok(())
+}
+
+async fn release(config: &Config, mut instances: Vec<String>, all: bool) -> Result<(), PartError> {
+    let channel = connect_unix(&config.node_socket()).await.map_err(|error| {
+        format!("cannot reach the node daemon: {}; start muster-noded first", error_chain(&error))
+    })?;
+    let request = v1::ReleaseGuestsRequest { instances: instances.clone(), all };
+    let answer = HostShutdownServiceClient::new(channel).release_guests(request).await;
+    let released = answer
+        .map_err(|status| format!("cannot release guests: {}", describe(&status)))?
+        .into_inner()
+        .released;
+    for name in &released {
+        print(&format!(
+            "{name}: continues without its replicas; do not fail it over until they are in sync again"
+        ));
+    }
+    instances.retain(|name| !released.contains(name));
+    if !instances.is_empty() {
+        return Err(format!("not waiting for a degrade permit on this node: {}", instances.join(", ")).into());
+    }
+    if released.is_empty() {
+        print("no guests are waiting");
+    }
     Ok(())
 }

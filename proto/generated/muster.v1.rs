@@ -4319,6 +4319,20 @@ pub struct StoppedGuest {
 pub struct AllowGuestsRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AllowGuestsResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseGuestsRequest {
+    /// The names of instances. Those that do not wait on this node are left alone.
+    #[prost(string, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Releases every guest that waits.
+    #[prost(bool, tag = "2")]
+    pub all: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseGuestsResponse {
+    #[prost(string, repeated, tag = "1")]
+    pub released: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 /// The load of a node that runs guests; see docs/monitoring/load.md. A value that the kernel does not provide is unset.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeLoad {
@@ -4379,7 +4393,7 @@ pub mod host_shutdown_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The orderly shutdown of a host, which only daemons that run guests provide. Like AgentService.TrustMaster, its methods
+    /// Root's control of a host's guests, which only daemons that run guests provide. Like AgentService.TrustMaster, its methods
     /// require the role master, and are answered on the daemon's own socket only.
     #[derive(Debug, Clone)]
     pub struct HostShutdownServiceClient<T> {
@@ -4512,6 +4526,33 @@ pub mod host_shutdown_service_client {
                 .insert(GrpcMethod::new("muster.v1.HostShutdownService", "AllowGuests"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lets guests that wait for a degrade permit continue without their replicas, and without the master's knowledge.
+        pub async fn release_guests(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReleaseGuestsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReleaseGuestsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HostShutdownService/ReleaseGuests",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.HostShutdownService", "ReleaseGuests"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -4547,8 +4588,16 @@ pub mod host_shutdown_service_server {
             tonic::Response<super::AllowGuestsResponse>,
             tonic::Status,
         >> + std::marker::Send;
+        /// Lets guests that wait for a degrade permit continue without their replicas, and without the master's knowledge.
+        fn release_guests(
+            &self,
+            request: tonic::Request<super::ReleaseGuestsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ReleaseGuestsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
     }
-    /// The orderly shutdown of a host, which only daemons that run guests provide. Like AgentService.TrustMaster, its methods
+    /// Root's control of a host's guests, which only daemons that run guests provide. Like AgentService.TrustMaster, its methods
     /// require the role master, and are answered on the daemon's own socket only.
     #[derive(Debug)]
     pub struct HostShutdownServiceServer<T> {
@@ -4704,6 +4753,52 @@ pub mod host_shutdown_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AllowGuestsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HostShutdownService/ReleaseGuests" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReleaseGuestsSvc<T: HostShutdownService>(pub Arc<T>);
+                    impl<
+                        T: HostShutdownService,
+                    > tonic::server::UnaryService<super::ReleaseGuestsRequest>
+                    for ReleaseGuestsSvc<T> {
+                        type Response = super::ReleaseGuestsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReleaseGuestsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HostShutdownService>::release_guests(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReleaseGuestsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -19829,6 +19924,9 @@ pub struct MirrorInfo {
     /// The name of its volume in the disk's pool.
     #[prost(string, tag = "9")]
     pub volume: ::prost::alloc::string::String,
+    /// Its write guard is on record, so a failover from an offline primary can prove that no write is missing.
+    #[prost(bool, tag = "10")]
+    pub write_guard: bool,
 }
 /// An export must match every field that is set.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -267,12 +267,16 @@ fn replica(mirror: &MirrorInfo, scope: Scope) -> Yaml {
         (Some(word), None) => format!(" ({word})"),
         (Some(word), Some(percent)) => format!(" ({word}, {percent} %)"),
     };
-    Yaml::map([
+    let mut entries = vec![
         ("DISK_ID", Yaml::number(mirror.disk_id)),
         ("node", Yaml::text(&mirror.node)),
         ("state", Yaml::text(&format!("{}{activity}", mirror.state))),
         ("volume", Yaml::text(&mirror.uuid)),
-    ])
+    ];
+    if mirror.write_guard {
+        entries.push(("write guard", Yaml::text("active")));
+    }
+    Yaml::map(entries)
 }
 
 fn running(guest: &RunningGuest) -> Entries {

@@ -152,6 +152,7 @@ fn disk_json(disk: &DiskInfo) -> Json {
             "state": mirror.state,
             "mirror": mirror_word(mirror),
             "percent": mirror.percent,
+            "write_guard": mirror.write_guard,
         })
     });
     json!({

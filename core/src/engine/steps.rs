@@ -115,7 +115,8 @@ impl Engine {
         let Step { call, kind } = plan.steps[index].clone();
         let what = self.in_words(id, &call);
         if let (CallAnswer::Done(output), StepKind::ChecksCopies { check }) = (&answer, &kind)
-            && let Some((message, settled)) = check.refuses(output)
+            && let Some((message, settled)) =
+                check.refuses(&check.with_recorded_losses(output, self.cluster.as_ref()))
         {
             // Whatever becomes of the job: nobody may rely on them from now on.
             self.apply(vec![settled]);

@@ -128,6 +128,7 @@ impl GuestSpec {
         };
         // They do not concern the guest.
         (spec.be.protected, spec.be.tag_scope) = (false, TagScope::Cluster);
+        spec.be.write_guard = true;
         let iso = |name| cluster.images.get(name).filter(|image| image.is_iso()).map(|image| image.uuid);
         spec.cdrom_images = spec.hv.uploaded_cdroms().map(|name| name.and_then(iso));
         spec.vm_generation_id = spec.hv.vmgenid.then(|| vm_generation_id(instance));

@@ -37,6 +37,9 @@ params! {
     /// `restart` starts the guest again after a crash or a reboot of its host. `gnt-cluster init` makes that the cluster's
     /// default. `recover` also starts it on another node if its host dies. Ganeti does not have this parameter.
     on_failure: OnFailure = "none", Immediately, for_teams;
+    /// With three master candidates, makes the guest complete no write without its replicas until the master has recorded them
+    /// as stale. `on_failure=recover` implies it. Ganeti does not have this parameter.
+    write_guard: bool = "True", Immediately;
     /// Order of automatic restarts on a node, highest first. Ganeti does not have this parameter.
     start_priority: Count<0, 100> = "50", Immediately;
     /// A filter that the instance's nodes must pass, such as `ssd in tags`. Ganeti does not have this parameter.

@@ -31,12 +31,17 @@ pub fn is_covered(cluster: &Cluster, instance: &Instance) -> bool {
     instance.up && cluster.wants_recovery(instance) && check_storage(cluster, instance).is_ok()
 }
 
+/// Counts the master candidates, up to [`CANDIDATES_MIN`].
+pub(super) fn candidates(cluster: &Cluster) -> usize {
+    cluster.nodes.values().filter(|node| node.master_candidate).take(CANDIDATES_MIN).count()
+}
+
 /// Checks that the masters survive the loss of one host.
 ///
 /// # Errors
 /// When there are too few candidates.
 pub fn check_candidates(cluster: &Cluster) -> Result<(), String> {
-    match cluster.nodes.values().filter(|node| node.master_candidate).count() {
+    match candidates(cluster) {
         CANDIDATES_MIN.. => Ok(()),
         count => Err(format!(
             "the cluster has {}, and recovery needs {CANDIDATES_MIN} (gnt-node modify --master-candidate yes NODE)",

@@ -2,14 +2,16 @@
 //!
 //! A guard is a primary node's durable promise that its guest completes no write without a replica. The node takes it on
 //! when the mirror is in sync, and only a degrade permit ends it. The masters commit a permit before they send it, so a
-//! guard that they have on record as unreleased still holds.
+//! guard that they have on record as unreleased still holds. The only exception is `muster-noded release-guests`.
 
 use uuid::Uuid;
 
+use super::conditions::{CANDIDATES_MIN, candidates};
 use crate::{
     calls::Guard,
     model::{Cluster, CopyState, GuardRecord, Instance, Mirror},
     names::NodeName,
+    params::ParamValue,
 };
 
 /// How long a guarded guest may run after its node sent the last probe that the replica's server answered.
@@ -41,10 +43,37 @@ pub struct Permit {
 /// The master's reaction to a [`GuardReport`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GuardAction {
-    /// Record the guard, so that recovery can rely on it.
+    /// Record the guard, so that a failover can rely on it.
     Record,
     /// Commit a permit, and send it.
     Release,
+}
+
+impl Cluster {
+    /// Whether an instance's mirrors must have write guards.
+    pub fn wants_guard(&self, instance: &Instance) -> bool {
+        self.why_unguarded(instance).is_none()
+    }
+
+    /// Returns the reason why an instance's mirrors get no write guards, as a clause.
+    pub fn why_unguarded(&self, instance: &Instance) -> Option<&'static str> {
+        if self.wants_recovery(instance) {
+            return None;
+        }
+        // This is cheaper than resolving all parameters.
+        let value = instance.params.be.get("write_guard").or_else(|| self.defaults.be.get("write_guard"));
+        if value.and_then(<bool as ParamValue>::parse) == Some(false) {
+            Some("its parameter write_guard is off")
+        } else if candidates(self) < CANDIDATES_MIN {
+            // The death of the master's host could then stop guests on other hosts.
+            Some("the cluster has fewer than three master candidates")
+        } else if self.is_upgrading {
+            // A master of the previous release would release the guards again.
+            Some("the upgrade of the cluster is not complete")
+        } else {
+            None
+        }
+    }
 }
 
 impl Guard {
@@ -53,7 +82,7 @@ impl Guard {
         // After a restore, the serial may be below a run that a node has reported.
         let runs = instance.replicas().filter_map(|replica| Some(replica.guard?.guard.run));
         let run = runs.fold(cluster.serial, u64::max).saturating_add(1);
-        cluster.wants_recovery(instance).then_some(Guard { generation: instance.generation, run })
+        cluster.wants_guard(instance).then_some(Guard { generation: instance.generation, run })
     }
 }
 
@@ -81,7 +110,9 @@ impl GuardReport {
         };
         let held = Some(GuardRecord { guard: self.guard, released: false });
         let is_released = replica.guard > held && replica.guard.is_some_and(|record| record.released);
-        if self.wants_permit || is_released || !cluster.wants_recovery(instance) {
+        // A running mirror loses its guard by a restart, one instance at a time.
+        let is_obsolete = !instance.up && !cluster.wants_guard(instance);
+        if self.wants_permit || is_released || is_obsolete {
             return Some(GuardAction::Release);
         }
         (replica.guard < held).then_some(GuardAction::Record)
@@ -89,7 +120,7 @@ impl GuardReport {
 }
 
 impl Instance {
-    /// Returns the guard that protects a replica, if recovery may rely on it.
+    /// Returns the guard that protects a replica, if a failover may rely on it.
     pub fn guard_of(&self, replica: &Mirror) -> Option<Guard> {
         let record = replica.guard.filter(|it| !it.released && it.guard.generation == self.generation)?;
         (replica.state == CopyState::Consistent).then_some(record.guard)

@@ -1,5 +1,5 @@
-//! The rules of automatic recovery (`on_failure=recover`): write guards, their timing, and the conditions under which a
-//! guest may be started on another node. `docs/internals/adr/0015-automatic-recovery.md` describes the protocol.
+//! The rules of write guards and their timing, and the conditions under which automatic recovery (`on_failure=recover`) may
+//! start a guest on another node. `docs/internals/adr/0015-automatic-recovery.md` describes the protocol.
 
 mod conditions;
 mod guard;

@@ -29,3 +29,4 @@ mod survivors;
 mod undone;
 mod workflows;
 mod world;
+mod write_guards;

@@ -123,10 +123,14 @@ pub fn restore(
     restored
 }
 
-/// Returns the records that hold the instances and suspend recovery in a store that may lack commits.
+/// Returns the records that hold the instances, void their write guards and suspend recovery in a store that may lack commits.
 pub(crate) fn lost_commit_records(cluster: &Cluster) -> Vec<(String, String)> {
     let uses_recovery = cluster.instances.values().any(|instance| cluster.wants_recovery(instance));
-    let keys = [keys::COMMITS_LOST, keys::RECOVERY_SUSPENDED].into_iter().filter(|_| uses_recovery);
+    // A lost commit may have been a degrade permit.
+    let has_guards =
+        cluster.instances.values().any(|instance| instance.replicas().any(|it| it.guard.is_some()));
+    let lost = (uses_recovery || has_guards).then_some(keys::COMMITS_LOST);
+    let keys = lost.into_iter().chain(uses_recovery.then_some(keys::RECOVERY_SUSPENDED));
     let unconfirmed = (keys::UNCONFIRMED.to_owned(), encode(&Unconfirmed::all(cluster)));
     keys.map(|key| (key.to_owned(), encode(&true))).chain([unconfirmed]).collect()
 }

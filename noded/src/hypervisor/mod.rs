@@ -410,6 +410,9 @@ pub trait Mirrors {
     /// Applies degrade permits. One that is repeated, or is for another run, does nothing.
     fn grant(&self, permits: &[Permit]);
 
+    /// Lets a guest that waits for a permit continue without any of its replicas. Returns whether it was waiting.
+    fn release(&self, instance: Uuid) -> Result<bool, HypervisorError>;
+
     /// Whether a guest is frozen for lack of a permit.
     fn is_frozen(&self, instance: Uuid) -> bool;
 

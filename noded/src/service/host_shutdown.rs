@@ -1,4 +1,4 @@
-//! The gRPC service behind `muster-noded stop-guests` and `allow-guests`.
+//! The gRPC service behind `muster-noded stop-guests`, `allow-guests` and `release-guests`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status};
 
 use crate::{
     host_shutdown::{TIMEOUT_MAX, allow_guests, stop_guests},
+    hypervisor::{HypervisorError, Hypervisors},
     node::Node,
 };
 
@@ -30,7 +31,7 @@ fn ensure_local<T>(request: &Request<T>) -> Result<(), Status> {
     match matches!(Peer::of(request)?, Peer::Unix { .. }) {
         true => Ok(()),
         false => {
-            Err(Status::failed_precondition("only root on this host can stop or allow all of its guests"))
+            Err(Status::failed_precondition("only root on this host can stop, allow or release its guests"))
         }
     }
 }
@@ -78,4 +79,33 @@ impl HostShutdownService for HostShutdownGrpc {
         tracing::info!("accepting guests again");
         Ok(Response::new(v1::AllowGuestsResponse {}))
     }
+
+    async fn release_guests(
+        &self,
+        request: Request<v1::ReleaseGuestsRequest>,
+    ) -> Result<Response<v1::ReleaseGuestsResponse>, Status> {
+        ensure_local(&request)?;
+        let (node, request) = (Arc::clone(&self.node), request.into_inner());
+        let released = spawn_blocking(move || release(&node.hypervisors, &request)).await;
+        let released = released.map_err(|error| Status::internal(error.to_string()))?;
+        let released = released.map_err(|error| Status::internal(error_chain(&error)))?;
+        Ok(Response::new(v1::ReleaseGuestsResponse { released }))
+    }
+}
+
+/// Releases those of the requested guests that wait, and returns their names.
+fn release(
+    hypervisors: &Hypervisors,
+    request: &v1::ReleaseGuestsRequest,
+) -> Result<Vec<String>, HypervisorError> {
+    let (mirrors, (guests, _unlisted)) = (hypervisors.mirrors()?, hypervisors.states());
+    let mut released = Vec::new();
+    for guest in guests {
+        let name =
+            guest.spec.as_ref().map_or_else(|| guest.instance.to_string(), |spec| spec.name.to_string());
+        if (request.all || request.instances.contains(&name)) && mirrors.release(guest.instance)? {
+            released.push(name);
+        }
+    }
+    Ok(released)
 }

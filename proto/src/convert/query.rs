@@ -137,6 +137,7 @@ fn disk_info(cluster: &Cluster, instance: &Instance, index: usize, disk: &Disk) 
         percent: None,
         done_bytes: 0,
         total_bytes: 0,
+        write_guard: instance.guard_of(mirror).is_some(),
     };
     let layout = cluster
         .defaults

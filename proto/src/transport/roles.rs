@@ -333,6 +333,7 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.NodeService/ListBackups", Roles::MASTER),
     ("/muster.v1.HostShutdownService/StopGuests", Roles::MASTER),
     ("/muster.v1.HostShutdownService/AllowGuests", Roles::MASTER),
+    ("/muster.v1.HostShutdownService/ReleaseGuests", Roles::MASTER),
     ("/muster.v1.NodeImageService/StoreImage", Roles::MASTER),
     ("/muster.v1.NodeImageService/SendImage", Roles::MASTER),
     ("/muster.v1.NodeImageService/CheckImage", Roles::MASTER),

@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 149] = [
+const TABLE: [(&str, Callers); 150] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -167,6 +167,7 @@ const TABLE: [(&str, Callers); 149] = [
     ("/muster.v1.NodeService/ListBackups", MASTERS),
     ("/muster.v1.HostShutdownService/StopGuests", MASTERS),
     ("/muster.v1.HostShutdownService/AllowGuests", MASTERS),
+    ("/muster.v1.HostShutdownService/ReleaseGuests", MASTERS),
     ("/muster.v1.NodeImageService/StoreImage", MASTERS),
     ("/muster.v1.NodeImageService/SendImage", MASTERS),
     ("/muster.v1.NodeImageService/CheckImage", MASTERS),

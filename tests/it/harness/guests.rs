@@ -299,6 +299,17 @@ pub(crate) fn in_sync(cluster: &Cluster, instance: &str) {
     assert!(so, "{instance} is not in sync: {last}");
 }
 
+/// Waits until all mirrors of an instance are in sync, and all or none have a write guard.
+#[track_caller]
+pub(crate) fn has_write_guards(cluster: &Cluster, instance: &str, is_guarded: bool) {
+    let so = wait_until(SYNC_LIMIT, || {
+        let mut replicas = cluster.instance(instance).disks.into_iter().flat_map(|disk| disk.mirrors);
+        replicas.all(|replica| replica.state == "consistent" && replica.write_guard == is_guarded)
+    });
+    assert!(so, "{}", cluster.gnt(&format!("instance info {instance}")));
+    in_sync(cluster, instance);
+}
+
 /// The file of a disk or of a copy on a node.
 pub(crate) fn disk_file(cluster: &Cluster, node: &str, uuid: &str) -> PathBuf {
     let number: u32 = node.trim_start_matches("node").parse().unwrap();

@@ -16,11 +16,11 @@ use crate::{
 const GUARDED: &str = "--disk 0:size=32M --disk 1:size=16M -B on_failure=recover";
 
 #[track_caller]
-fn keeps_writing(cluster: &Cluster, node: u32) {
+pub(super) fn keeps_writing(cluster: &Cluster, node: u32) {
     writes_past(cluster, node, "web1", last_ack(cluster, node, "web1") + 3);
 }
 
-fn signal_masters(cluster: &Cluster, verb: &str) {
+pub(super) fn signal_masters(cluster: &Cluster, verb: &str) {
     for daemon in ["master", "master2", "master3"] {
         cluster.devcluster(&[verb, daemon]).exits(0);
     }

@@ -1,5 +1,6 @@
 //! Automatic recovery, resyncs and maintenance. `netns::schedules` has the failures of whole hosts with real guests.
 
+mod default_guards;
 mod guarded;
 mod jobs;
 mod maintenance;

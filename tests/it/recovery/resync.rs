@@ -155,11 +155,11 @@ mod long {
 
     #[test]
     fn an_outage_of_the_secondary_costs_only_the_changed_chunks() {
-        outages("-s 64M");
+        outages("-s 64M -B write_guard=false");
     }
 
     #[test]
     fn guarded_replicas_are_resynced_from_the_bitmap_too() {
-        outages("-s 64M -B on_failure=recover");
+        outages("-s 64M");
     }
 }

@@ -1,6 +1,7 @@
 //! No copy of a disk is trusted, overwritten or deleted on the word of the configuration alone.
 
 mod adoption;
+mod failovers;
 mod losses;
 mod restores;
 mod survivors;

@@ -24,8 +24,8 @@ use crate::{
         ask,
         cluster::{Cluster, run, wait_for},
         guests::{
-            self, booted, copies_are_identical, give_guest, in_sync, last_ack, processes, records,
-            writes_past,
+            self, booted, copies_are_identical, give_guest, has_write_guards, in_sync, last_ack, processes,
+            records, writes_past,
         },
     },
 };
@@ -133,9 +133,17 @@ fn reaches_the_new_level(cluster: &Cluster) {
     wait_for("each candidate has a copy for a rollback", || rollback_copies(cluster) == HOSTS.len());
 }
 
+/// Returns the reasons of web1's jobs whose summary has this word.
+fn mirror_jobs(cluster: &Cluster, word: &str) -> Vec<String> {
+    let jobs = cluster.jobs().into_iter();
+    jobs.filter(|job| job.summary.contains(word) && job.summary.contains("web1"))
+        .map(|job| job.reason)
+        .collect()
+}
+
 /// Migrates the guest from node1 to node2, and checks that both disks have every record that it acknowledged.
 fn migrates_and_has_lost_nothing(cluster: &Cluster, boot: &str) {
-    in_sync(cluster, "web1");
+    has_write_guards(cluster, "web1", true);
     cluster.ok("instance migrate -f web1");
     keeps_writing(cluster, 2);
     assert_eq!(boot_id(cluster), boot);
@@ -325,8 +333,20 @@ mod long {
                 findings.contains("node2: ENODEVERSION") && !findings.contains("ENODECOPY")
             });
 
-            replace_host(cluster, 2, upgrade);
+            upgrade(cluster, "node2");
+            all_are_online(cluster);
+            let adopted = processes(cluster);
+            assert!(qemus.iter().all(|pid| adopted.contains(pid)), "{qemus:?} are not all among {adopted:?}");
+            assert_eq!(mirror_jobs(cluster, "MIRRORS"), [""; 0], "the mirror broke");
+            upgrade(cluster, "master2");
+            all_are_online(cluster);
             reaches_the_new_level(cluster);
+            has_write_guards(cluster, "web1", true);
+            let resyncs = mirror_jobs(cluster, "MIRRORS_SYNC");
+            assert!(
+                matches!(&resyncs[..], [reason] if reason.contains("needs a write guard")),
+                "{resyncs:?}"
+            );
             goes_on();
             hand_over(cluster, 2);
             kill_master(cluster, 2);
@@ -335,13 +355,6 @@ mod long {
         });
         all_are_online(cluster);
         load.check(cluster);
-        let adopted = processes(cluster);
-        assert!(qemus.iter().all(|pid| adopted.contains(pid)), "{qemus:?} are not all among {adopted:?}");
-        let resync = cluster
-            .jobs()
-            .into_iter()
-            .find(|job| job.summary.contains("MIRRORS") && job.summary.contains("web1"));
-        assert_eq!(resync, None, "the mirror broke");
         migrates_and_has_lost_nothing(cluster, &boot);
     }
 

@@ -5,7 +5,7 @@
 //! mirroring to its consistent replicas is set up, and then it is resumed. A replica that cannot be mirrored becomes
 //! stale and is resynchronized later (OP_INSTANCE_MIRRORS_SYNC).
 
-use std::{collections::BTreeSet, net::IpAddr};
+use std::net::IpAddr;
 
 use uuid::Uuid;
 
@@ -128,7 +128,7 @@ pub(crate) fn start(
     Some(Call::Node(instance.primary.clone(), NodeCall::Mirror(call)))
 }
 
-fn uuids(copies: &[Replica]) -> Vec<Uuid> {
+pub(super) fn uuids(copies: &[Replica]) -> Vec<Uuid> {
     copies.iter().map(|copy| copy.mirror.volume.name).collect()
 }
 
@@ -193,32 +193,6 @@ pub(crate) fn copy_check(
         witness,
         advice: advice.to_owned(),
     }
-}
-
-/// Asks the copies' node, where the primary can't be asked: what served them while the guest ran must do so still. Copies
-/// that it does not serve any more fail the job, and are stale from then on. All are on one node. A guest that is down was
-/// stopped in order, and its copies have not been served since.
-pub(crate) fn plan_rely_on_server(
-    plan: Plan,
-    cluster: &Cluster,
-    instance: &Instance,
-    on: &[Replica],
-    advice: &str,
-) -> Plan {
-    if !instance.up || !cluster.copies_follow(instance) {
-        return plan;
-    }
-    match served(instance, on) {
-        Some(call) => plan.check_copies(call, copy_check(instance, on, ReplicaSource::Server, advice)),
-        None => plan,
-    }
-}
-
-/// Asks the copies' node whether it has served them to the primary until now; all are on one node.
-fn served(instance: &Instance, copies: &[Replica]) -> Option<Call> {
-    let node = &copies.first()?.mirror.node;
-    let call = MirrorCall::Served { copies: uuids(copies), peer: instance.primary.clone() };
-    Some(Call::Node(node.clone(), NodeCall::Mirror(call)))
 }
 
 /// Options for starting a guest.
@@ -345,28 +319,6 @@ pub(crate) fn plan_stopped(plan: Plan, cluster: &Cluster, instance: &Instance, s
     let consistent = copies(instance, |mirror| mirror.state == CopyState::Consistent);
     plan.optional(check(instance, &all), set_all(instance, &consistent, CopyState::Stale))
         .edit(Edit::CopiesSettle { instance: instance.name.clone(), mirrors: Default::default() })
-}
-
-/// After somebody has made sure that the guest of a primary that can't be asked is off: the copies are what their nodes can
-/// vouch for. `stopped` is what the configuration says of the instance otherwise.
-pub(crate) fn plan_gone(mut plan: Plan, cluster: &Cluster, instance: &Instance, stopped: Instance) -> Plan {
-    plan = plan.edit(Edit::InstancePut { instance: Box::new(stopped) });
-    let consistent = copies(instance, |mirror| mirror.state == CopyState::Consistent);
-    if !instance.up || !cluster.copies_follow(instance) || consistent.is_empty() {
-        return plan;
-    }
-    let nodes: BTreeSet<&NodeName> = consistent.iter().map(|copy| &copy.mirror.node).collect();
-    for node in nodes {
-        let here: Vec<Replica> =
-            consistent.iter().filter(|copy| copy.mirror.node == *node).cloned().collect();
-        let stale = set_all(instance, &here, CopyState::Stale);
-        let asked = served(instance, &here).filter(|_| lookup::node_online(cluster, node).is_ok());
-        plan = match asked {
-            Some(call) => plan.optional(call, stale),
-            None => stale.into_iter().fold(plan, Plan::edit),
-        };
-    }
-    plan.edit(Edit::CopiesSettle { instance: instance.name.clone(), mirrors: Default::default() })
 }
 
 /// Ends serving the copies of a guest that was stopped; where that fails the copy's next use ends it.

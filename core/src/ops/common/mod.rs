@@ -14,6 +14,7 @@ pub(super) mod guest;
 pub(super) mod hooks;
 pub(super) mod lookup;
 pub(super) mod mirroring;
+pub(super) mod offline_primary;
 pub(super) mod pending_addresses;
 pub(super) mod placing;
 pub(super) mod plan;

@@ -14,6 +14,7 @@ use uuid::Uuid;
 use crate::{
     calls::{MirrorStatus, Output},
     edit::Edit,
+    model::{Cluster, CopyState},
     names::InstanceName,
 };
 
@@ -43,6 +44,18 @@ pub struct ReplicaCheck {
 }
 
 impl ReplicaCheck {
+    /// Corrects a secondary's answer. It cannot know of a permit or a loss that was committed since the job was planned.
+    pub(crate) fn with_recorded_losses(&self, told: &Output, cluster: Option<&Cluster>) -> Output {
+        let mut told = told.clone();
+        if self.witness == ReplicaSource::Server
+            && let Some(instance) = cluster.and_then(|cluster| cluster.instances.get(&self.instance))
+        {
+            let lost = instance.replicas().filter(|replica| replica.state != CopyState::Consistent);
+            told.mirrors.extend(lost.map(|replica| (replica.volume.name, MirrorStatus::Broken)));
+        }
+        told
+    }
+
     /// Why the job can't go on, in words, and what the configuration is to say.
     pub(crate) fn refuses(&self, told: &Output) -> Option<(String, Edit)> {
         let wrong = self.copies.iter().filter_map(|(copy, name)| {

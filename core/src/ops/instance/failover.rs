@@ -19,7 +19,7 @@ use crate::{
         common::{
             guest, hooks, lookup,
             mirroring::{self, Replica, StartOptions},
-            plan_parts, volumes,
+            offline_primary, plan_parts, volumes,
         },
         examples,
         node::fencing::{self, OldPrimary},
@@ -28,10 +28,6 @@ use crate::{
 
 /// What can be done where the copies miss writes.
 const ADVICE: &str = "wait until it is in sync again, or use it anyway with --ignore-consistency";
-
-/// What can be done where nobody has served a copy all the time.
-const ADVICE_UNSERVED: &str = "the guest may have kept running without it; if it did not, for example because all nodes \
-     lost power at once, or if you accept losing the missing writes, use --ignore-consistency";
 
 /// The operation that fails over an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,7 +82,7 @@ pub struct Checked {
 fn with_permits(cluster: &Cluster, instance: &Instance) -> Instance {
     let mut marked = instance.clone();
     if instance.up
-        && cluster.wants_recovery(instance)
+        && cluster.wants_guard(instance)
         && lookup::node_online(cluster, &instance.primary).is_err()
     {
         let replicas = marked.disks.iter_mut().flat_map(|disk| &mut disk.mirrors);
@@ -219,6 +215,10 @@ impl Operation for InstanceFailover {
                 spare.extend(left);
             }
         }
+        // A recovery has conditions of its own.
+        if !matches!(old_primary, OldPrimary::Stops) && recovery.is_none() {
+            offline_primary::check(given, &before, &relied_on(self, &before, &after))?;
+        }
         if after.up {
             guest::check(given.cluster, &after)?;
         }
@@ -268,8 +268,6 @@ impl Operation for InstanceFailover {
                 recovery::plan(Plan { condition: recovery.clone(), ..plan }, given, before, after, &on);
             return storage_fence.iter().cloned().fold(plan, Plan::harmless);
         }
-        let rely_on_server =
-            |plan| mirroring::plan_rely_on_server(plan, given.cluster, before, &on, ADVICE_UNSERVED);
         match old_primary {
             // A primary that does not answer fails the failover, lest the guest runs twice.
             OldPrimary::Stops => {
@@ -289,10 +287,11 @@ impl Operation for InstanceFailover {
             }
             // It can't be asked: the new one is, before anything is done, and once nothing is written any more.
             OldPrimary::Fence { address, command } => {
-                plan = rely_on_server(plan);
-                plan = rely_on_server(fencing::plan_fence(plan, before, *address, command));
+                plan = offline_primary::plan_precheck(plan, given, before, &on);
+                plan = fencing::plan_fence(plan, before, *address, command);
+                plan = offline_primary::plan_rely(plan, given, before, &on);
             }
-            OldPrimary::Gone => plan = rely_on_server(plan),
+            OldPrimary::Gone => plan = offline_primary::plan_rely(plan, given, before, &on),
         }
         plan = storage_fence.iter().cloned().fold(plan, Plan::harmless);
         // Nobody can say any more what an offline primary's file holds.
@@ -338,6 +337,7 @@ impl Operation for InstanceFailover {
                     ..InstanceFailover::new(examples::instance_name("web1"))
                 },
             ),
+            failover(examples::guarded("mail1"), "mail1", false),
         ]
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     names::InstanceName,
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
-        common::{hooks, lookup, mirroring, plan_parts},
+        common::{hooks, lookup, mirroring, offline_primary, plan_parts},
         examples,
         node::fencing::{self, OldPrimary},
     },
@@ -101,7 +101,7 @@ impl Operation for InstanceShutdown {
         let after = Instance { up: false, ..instance.clone() };
         let gone = |plan: Plan| {
             let plan = storage_fence.iter().cloned().fold(plan, Plan::harmless);
-            mirroring::plan_gone(plan, given.cluster, instance, after.clone())
+            offline_primary::plan_gone(plan, given, instance, after.clone())
         };
         match primary {
             OldPrimary::Stops => {}

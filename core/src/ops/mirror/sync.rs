@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     calls::Sync,
+    edit::Edit,
     locks::{LockName, Locks},
-    model::{Cluster, CopyState, Instance},
+    model::{Cluster, CopyState, GuardRecord, Instance},
     names::InstanceName,
     ops::{
         CheckInput, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
@@ -74,10 +75,10 @@ impl Operation for MirrorsSync {
     }
 
     fn plan(&self, given: CheckInput<'_>, instance: &Instance) -> Plan {
-        // A mirror gets its write guard only when it starts.
-        let needs_guard = given.cluster.wants_recovery(instance);
+        // A mirror gets or loses its write guard only when it starts.
+        let wants_guard = given.cluster.wants_guard(instance);
         let behind = mirroring::copies(instance, |mirror| {
-            mirror.state != CopyState::Consistent || (needs_guard && instance.guard_of(mirror).is_none())
+            mirror.state != CopyState::Consistent || instance.guard_of(mirror).is_some() != wants_guard
         });
         let mut plan = Plan::new();
         let serve = mirroring::serve_for_resync(given.cluster, instance, &behind);
@@ -92,6 +93,16 @@ impl Operation for MirrorsSync {
         }
         for edit in mirroring::set_all(instance, &behind, CopyState::Inconsistent) {
             plan = plan.edit(edit);
+        }
+        // The stop has ended each guard. One that was released on the node has had no permit to say so.
+        for replica in behind.iter().map(|replica| &replica.mirror) {
+            let Some(held) = replica.guard.filter(|record| !record.released) else { continue };
+            let record = GuardRecord { released: true, ..held };
+            plan = plan.edit(Edit::GuardSet {
+                instance: instance.name.clone(),
+                replica: replica.volume.name,
+                record,
+            });
         }
         plan
     }
@@ -111,7 +122,7 @@ impl Operation for MirrorsSync {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{edit::Edit, hypervisor::HypervisorKind};
+    use crate::hypervisor::HypervisorKind;
 
     #[test]
     fn refusals() {

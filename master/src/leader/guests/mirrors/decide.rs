@@ -28,6 +28,7 @@ pub(super) struct Finding {
     copy: Uuid,
     state: CopyState,
     mirror: Option<MirrorStatus>,
+    has_unwanted_guard: bool,
 }
 
 impl Finding {
@@ -36,6 +37,9 @@ impl Finding {
         let copy = format!("the replica of {} on {}", self.disk, self.node);
         match (self.state, self.mirror) {
             (CopyState::Consistent, Some(MirrorStatus::Broken) | None) => format!("{copy} lost sync"),
+            (CopyState::Consistent, Some(MirrorStatus::Ready)) if self.has_unwanted_guard => {
+                format!("{copy} no longer needs a write guard")
+            }
             (CopyState::Consistent, Some(MirrorStatus::Ready)) => format!("{copy} needs a write guard"),
             (_, Some(MirrorStatus::Syncing)) => format!("{copy} is being overwritten"),
             (_, Some(MirrorStatus::Ready)) => format!("{copy} is in sync"),
@@ -89,7 +93,14 @@ pub(super) fn decide(instance: &Instance, mirrors: &ObservedMirrors) -> Verdict 
             (CopyState::Inconsistent | CopyState::Stale, Some(MirrorStatus::Broken) | None) => &mut behind,
         };
         let (node, state) = (copy.node.clone(), copy.state);
-        list.push(Finding { disk: disk_words(index, disk), node, copy: copy.volume.name, state, mirror });
+        list.push(Finding {
+            disk: disk_words(index, disk),
+            node,
+            copy: copy.volume.name,
+            state,
+            mirror,
+            has_unwanted_guard: false,
+        });
     }
     if !differ.is_empty() {
         return Verdict::Settle(differ);
@@ -101,22 +112,21 @@ pub(super) fn decide(instance: &Instance, mirrors: &ObservedMirrors) -> Verdict 
     }
 }
 
-/// Looks at an instance whose replicas are in order and must have write guards. A mirror gets one by being restarted.
-pub(super) fn decide_guards(instance: &Instance, primary: &v1::NodeState) -> Verdict {
-    let mut behind = Vec::new();
+/// Looks at the write guards of an instance whose replicas are in order. A mirror gets or loses its guard by being restarted.
+pub(super) fn decide_guards(cluster: &Cluster, instance: &Instance, primary: &v1::NodeState) -> Verdict {
+    let (wants_guard, mut behind) = (cluster.wants_guard(instance), Vec::new());
     for (index, disk) in instance.disks.iter().enumerate() {
-        for replica in disk.mirrors.iter().filter(|replica| instance.guard_of(replica).is_none()) {
+        for replica in
+            disk.mirrors.iter().filter(|replica| instance.guard_of(replica).is_some() != wants_guard)
+        {
             let (node, copy, state) = (replica.node.clone(), replica.volume.name, replica.state);
             // One that the primary has just reported is about to be recorded.
-            if !primary.guards.iter().flat_map(|it| &it.replica).any(|it| it.copy_uuid == copy.to_string()) {
-                behind.push(Finding {
-                    disk: disk_words(index, disk),
-                    node,
-                    copy,
-                    state,
-                    mirror: Some(MirrorStatus::Ready),
-                });
+            let mut reported = primary.guards.iter().flat_map(|it| &it.replica);
+            if wants_guard && reported.any(|it| it.copy_uuid == copy.to_string()) {
+                continue;
             }
+            let (disk, mirror) = (disk_words(index, disk), Some(MirrorStatus::Ready));
+            behind.push(Finding { disk, node, copy, state, mirror, has_unwanted_guard: !wants_guard });
         }
     }
     behind

@@ -8,10 +8,12 @@
 //! - [`losses`]: replicas that are out of sync, which are recorded without a job.
 //! - [`decide`]: what an instance needs, as a pure function of those states and the configuration.
 //! - [`backoff`]: what was tried, and when it may be retried.
+//! - [`guard_turn`]: the one instance whose mirrors are restarted to change their write guards.
 //! - [`reconciler`]: the loop.
 
 mod backoff;
 mod decide;
+mod guard_turn;
 mod losses;
 mod observed;
 mod reconciler;

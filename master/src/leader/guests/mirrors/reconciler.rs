@@ -24,6 +24,7 @@ use uuid::Uuid;
 use super::{
     backoff::History,
     decide::{Verdict, decide, decide_guards, reason},
+    guard_turn::GuardTurn,
     observed::{ObservedMirrors, mirrors_of},
 };
 use crate::{
@@ -47,7 +48,12 @@ pub(crate) type HoldsResync = dyn Fn(&InstanceName) -> bool + Send + Sync;
 
 /// Repairs mirrors until the daemon stops.
 pub(crate) async fn run(handle: ClusterHandle, holds_resync: Box<HoldsResync>) {
-    let mut keeper = Keeper { memory: History::default(), submitter: Submitter::default(), holds_resync };
+    let mut keeper = Keeper {
+        memory: History::default(),
+        guard_turn: GuardTurn::default(),
+        submitter: Submitter::default(),
+        holds_resync,
+    };
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -81,6 +87,8 @@ struct Need {
     primary: NodeName,
     verdict: Verdict,
     connections: Option<u64>,
+    /// Whether it restarts healthy mirrors, and so takes the [`GuardTurn`].
+    takes_guard_turn: bool,
 }
 
 impl Need {
@@ -121,7 +129,7 @@ fn runs(guest: &v1::GuestState) -> Option<bool> {
 }
 
 /// What instances need, those first that must be settled.
-fn needs(picture: &Picture<'_>, memory: &mut History, now: Instant) -> Vec<Need> {
+fn needs(picture: &Picture<'_>, memory: &mut History, guard_turn: &mut GuardTurn, now: Instant) -> Vec<Need> {
     let mut guests: BTreeMap<&NodeName, BTreeMap<Uuid, &v1::GuestState>> = BTreeMap::new();
     for (node, state) in &picture.said {
         let told = state.guests.iter().filter(|guest| runs(guest).is_some());
@@ -139,9 +147,12 @@ fn needs(picture: &Picture<'_>, memory: &mut History, now: Instant) -> Vec<Need>
             *syncing.entry(node).or_default() += 1;
         }
         let mut verdict = decide(instance, &mirrors);
-        if verdict == Verdict::InOrder && picture.cluster.wants_recovery(instance) {
-            verdict = decide_guards(instance, &picture.said[&instance.primary]);
+        // An instance that was just given `on_failure=recover` does not wait for the others.
+        let takes_guard_turn = verdict == Verdict::InOrder && !picture.cluster.wants_recovery(instance);
+        if verdict == Verdict::InOrder {
+            verdict = decide_guards(picture.cluster, instance, &picture.said[&instance.primary]);
         }
+        guard_turn.observe(instance.uuid, &verdict, now);
         let copies_on = match &verdict {
             // Nothing follows a guest that has ended, and one in a crash loop must not overwrite its replica.
             Verdict::Sync { .. } if !runs || (picture.holds_resync)(&instance.name) => continue,
@@ -157,14 +168,20 @@ fn needs(picture: &Picture<'_>, memory: &mut History, now: Instant) -> Vec<Need>
         let connections = copies_on.and_then(|node| picture.connections.get(node).copied());
         if memory.allows(instance.uuid, &verdict, connections, now) {
             let (name, primary) = (instance.name.clone(), instance.primary.clone());
-            let need = Need { instance: instance.uuid, name, primary, verdict, connections };
+            let need =
+                Need { instance: instance.uuid, name, primary, verdict, connections, takes_guard_turn };
             if (picture.is_obstructed)(&need) {
                 continue;
             }
             if need.is_sync() { syncs.push(need) } else { settles.push(need) }
         }
     }
-    settles.extend(syncs.into_iter().filter(|need| take_turn(need, &mut syncing)));
+    let (restarts, repairs): (Vec<Need>, Vec<Need>) =
+        syncs.into_iter().partition(|need| need.takes_guard_turn);
+    settles.extend(repairs.into_iter().filter(|need| take_turn(need, &mut syncing)));
+    if guard_turn.is_free(now) {
+        settles.extend(restarts.into_iter().find(|need| take_turn(need, &mut syncing)));
+    }
     settles
 }
 
@@ -187,6 +204,7 @@ fn take_turn(need: &Need, syncing: &mut BTreeMap<NodeName, usize>) -> bool {
 
 struct Keeper {
     memory: History,
+    guard_turn: GuardTurn,
     submitter: Submitter,
     holds_resync: Box<HoldsResync>,
 }
@@ -202,7 +220,12 @@ impl Keeper {
             return;
         }
         self.memory.retain(&cluster);
-        let found = needs(&picture(handle, &cluster, &*self.holds_resync), &mut self.memory, Instant::now());
+        let found = needs(
+            &picture(handle, &cluster, &*self.holds_resync),
+            &mut self.memory,
+            &mut self.guard_turn,
+            Instant::now(),
+        );
         drop(cluster);
         if found.is_empty() {
             return;
@@ -230,13 +253,17 @@ impl Keeper {
             needs_before.iter().any(before)
         };
         let now = Instant::now();
-        let found: Vec<Need> = needs(&picture, &mut self.memory, now).into_iter().filter(same).collect();
+        let found: Vec<Need> =
+            needs(&picture, &mut self.memory, &mut self.guard_turn, now).into_iter().filter(same).collect();
         drop(picture);
         drop(cluster);
         for need in without_busy(handle, found) {
             let Some((op, reason)) = need.op() else { continue };
             if self.submitter.submit(handle, urgent(op, reason)).await.is_some() {
                 self.memory.note(need.instance, &need.verdict, need.connections, Instant::now());
+                if need.takes_guard_turn {
+                    self.guard_turn.take(need.instance, Instant::now());
+                }
             } else if self.submitter.refusal(Instant::now()).is_some() {
                 return;
             }
@@ -301,6 +328,7 @@ mod tests {
         cluster: Cluster,
         said: BTreeMap<NodeName, Arc<v1::NodeState>>,
         memory: History,
+        guard_turn: GuardTurn,
         is_held: bool,
     }
 
@@ -337,7 +365,13 @@ mod tests {
             let two = v1::NodeState { guests: vec![guest(instance, run, mirror)], ..Default::default() };
             let said = [(name("node2"), two), (name("node3"), v1::NodeState::default())];
             let said = said.map(|(name, state)| (name, Arc::new(state))).into();
-            World { cluster, said, memory: History::default(), is_held: false }
+            World {
+                cluster,
+                said,
+                memory: History::default(),
+                guard_turn: GuardTurn::default(),
+                is_held: false,
+            }
         }
 
         /// What is needed, in words.
@@ -350,7 +384,7 @@ mod tests {
                 holds_resync: &move |_| is_held,
                 is_obstructed: Box::new(|_| false),
             };
-            let needs = needs(&picture, &mut self.memory, Instant::now());
+            let needs = needs(&picture, &mut self.memory, &mut self.guard_turn, Instant::now());
             let words = needs.iter().map(|need| {
                 let (op, reason) = need.op().unwrap();
                 format!("{}({}): {reason}", op.row().op_id, op.target())
@@ -457,6 +491,29 @@ mod tests {
     }
 
     #[test]
+    fn running_mirrors_get_write_guards_one_at_a_time_after_an_upgrade() {
+        let (running, ready) = (v1::RunState::Running, v1::MirrorStatus::Ready);
+        let mut world = World::new(CopyState::Consistent, running, ready);
+        world.cluster.nodes.update(|node| node.master_candidate = true);
+        let first = world.cluster.instances[&mail()].clone();
+        let mut guests = vec![guest(&first, running, ready)];
+        for number in [2, 3] {
+            let name = InstanceName::parse(&format!("mail{number}")).unwrap();
+            let instance = Instance { uuid: Uuid::from_u128(7000 + number), name, ..first.clone() };
+            guests.push(guest(&instance, running, ready));
+            world.cluster.instances.insert(instance.name.clone(), instance);
+        }
+        world.said.insert(name("node2"), Arc::new(v1::NodeState { guests, ..Default::default() }));
+        world.cluster.is_upgrading = true;
+        assert!(world.needs().is_empty());
+        world.cluster.is_upgrading = false;
+        let [need] = &world.needs()[..] else { panic!("{:?}", world.needs()) };
+        assert!(need.contains("(mail1): the replica of sda on node3 needs a write guard"), "{need}");
+        world.guard_turn.take(first.uuid, Instant::now());
+        assert!(world.needs().is_empty());
+    }
+
+    #[test]
     fn a_held_resync_waits_but_settling_does_not() {
         for (state, needs) in [(CopyState::Consistent, vec![SETTLE]), (CopyState::Stale, vec![])] {
             let world = World::new(state, v1::RunState::Running, v1::MirrorStatus::Broken);
@@ -475,7 +532,8 @@ mod tests {
             holds_resync: &|_| false,
             is_obstructed: Box::new(|_| false),
         };
-        let need = needs(&picture, &mut History::default(), Instant::now()).remove(0);
+        let need =
+            needs(&picture, &mut History::default(), &mut GuardTurn::default(), Instant::now()).remove(0);
         assert_eq!(need.nodes().map(NodeName::as_str).collect::<Vec<_>>(), ["node2", "node3"]);
     }
 }

@@ -53,7 +53,7 @@ fn due(handle: &ClusterHandle, cluster: &Cluster) -> Vec<(NodeName, Vec<GuardRep
             states.push((node, state));
         }
     }
-    // Most clusters have no guards, and need no index of their instances.
+    // A cluster without guards needs no index of its instances.
     if states.is_empty() {
         return Vec::new();
     }

@@ -219,7 +219,12 @@ impl Mirrors for Mirroring {
     }
 
     fn grant(&self, permits: &[Permit]) {
-        self.apply_permits(permits);
+        self.apply_permits(permits, "the masters have marked a replica stale");
+    }
+
+    fn release(&self, instance: Uuid) -> Result<bool, HypervisorError> {
+        let Some(guest) = self.guests.get_up(instance) else { return Ok(false) };
+        self.guests.runtime.block_on(self.release_locally(&guest))
     }
 
     fn is_frozen(&self, instance: Uuid) -> bool {

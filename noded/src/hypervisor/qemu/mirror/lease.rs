@@ -14,14 +14,17 @@ use futures::future::join_all;
 use muster_core::recovery::{LEASE_CHECK_MS, LEASE_MS, Permit};
 use muster_host::{boot_clock, lock, tasks};
 use rustix::process::Signal;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
-use super::{Mirroring, liveness::SILENCE_LIMIT};
+use super::{Mirroring, WAIT_PERIOD, liveness::SILENCE_LIMIT};
 use crate::{
-    hypervisor::qemu::{
-        guests::guest::{Guest, State},
-        state::replicas::{CopyRecord, GuestMirrors},
+    hypervisor::{
+        HypervisorError,
+        qemu::{
+            guests::guest::{Guest, State},
+            state::replicas::{CopyRecord, GuestMirrors, refused},
+        },
     },
     nbd::handshake::probe,
     system::process,
@@ -31,6 +34,8 @@ const PROBE_PERIOD: Duration = Duration::from_secs(1);
 const LEASE: Duration = Duration::from_millis(LEASE_MS);
 /// The time that a restarted daemon has for its first probe.
 const FIRST_PROBE_LIMIT: Duration = Duration::from_secs(2);
+/// The time that a thawed QEMU has to disconnect its replicas.
+const RELEASE_LIMIT: Duration = Duration::from_secs(30);
 
 impl GuestMirrors {
     pub(in super::super) fn is_frozen(&self) -> bool {
@@ -127,13 +132,13 @@ pub(super) async fn run(guest: &Guest) {
 
 impl Mirroring {
     /// Ends the guards that these permits name, and lets their guests continue without the replicas.
-    pub(super) fn apply_permits(&self, permits: &[Permit]) {
+    pub(super) fn apply_permits(&self, permits: &[Permit], why: &'static str) {
         let mut by_instance: BTreeMap<Uuid, Vec<Permit>> = BTreeMap::new();
         for permit in permits {
             if let Some(held) =
                 self.records.guards.get(permit.replica).filter(|held| held.guard == permit.guard)
             {
-                tracing::info!(guest = %held.instance, copy = %permit.replica, "received a degrade permit");
+                tracing::info!(guest = %held.instance, copy = %permit.replica, why, "received a degrade permit");
                 by_instance.entry(held.instance).or_default().push(*permit);
             }
         }
@@ -148,14 +153,48 @@ impl Mirroring {
                 permits.into_iter().filter_map(|it| Some((it.replica, self.records.apply_permit(it)?)));
             let ended: Vec<_> = ended.collect();
             if let Some(guest) = guest {
-                self.guests.runtime.spawn(disconnect(guest, ended));
+                self.guests.runtime.spawn(disconnect(guest, ended, why));
             }
         }
     }
+
+    /// Grants a waiting guest its own permits. The masters learn of it only from the report of the broken mirrors, so this
+    /// returns once that state is durable.
+    pub(super) async fn release_locally(&self, guest: &Guest) -> Result<bool, HypervisorError> {
+        let guards = &self.records.guards;
+        let (mut permits, mut is_waiting) = (Vec::new(), guest.mirrors.is_frozen());
+        for replica in guards.of(guest.instance) {
+            let Some(held) = guards.get(replica) else { continue };
+            is_waiting |= held.is_silent || held.has_failed;
+            permits.push(Permit { replica, guard: held.guard });
+        }
+        if !is_waiting {
+            return Ok(false);
+        }
+        // Each mirror must be disconnected, even if a job had asked for a permit that leaves it running.
+        permits.iter().for_each(|permit| guards.update(permit.replica, |held| held.has_failed = true));
+        self.apply_permits(&permits, "root has released the guest");
+        let is_going = |permit: &Permit| {
+            self.records
+                .get(permit.replica)
+                .is_some_and(|known| known.is_going() && known.guard == Some(permit.guard))
+        };
+        let disconnected = async {
+            while permits.iter().any(is_going) {
+                sleep(WAIT_PERIOD).await;
+            }
+        };
+        timeout(RELEASE_LIMIT, disconnected).await.map(|()| true).map_err(|_| {
+            refused(
+                guest.instance,
+                "its write guards have ended, but QEMU has not disconnected the replicas yet",
+            )
+        })
+    }
 }
 
-async fn disconnect(guest: Arc<Guest>, replicas: Vec<(Uuid, CopyRecord)>) {
+async fn disconnect(guest: Arc<Guest>, replicas: Vec<(Uuid, CopyRecord)>, why: &str) {
     if let Some(client) = guest.qmp().await {
-        guest.mirrors.cut_off(&guest, &client, replicas, "the masters have marked a replica stale").await;
+        guest.mirrors.cut_off(&guest, &client, replicas, why).await;
     }
 }
