@@ -18,8 +18,9 @@ from faults import FAULTS
 from obstacles import OBSTACLES
 from report import Finding, Report
 from rounds import ROUNDS, upgrade
+from windows import WINDOWS
 
-TABLES = [ROUNDS, ACTIONS, FAULTS, OBSTACLES]
+TABLES = [ROUNDS, ACTIONS, FAULTS, OBSTACLES, WINDOWS]
 # Then a new cluster starts with the next seed, so that a finding has a short history.
 CLUSTER_S = 600
 
@@ -35,7 +36,7 @@ def parse_options():
     add = parser.add_argument
     add("--programs", type=Path, default=os.environ.get("MUSTER_BIN", "target/debug"), help="directory of the programs")
     add("--seconds", type=int, default=120, help="start no round after this time")
-    add("--seed", type=int, default=1, help="the first seed; even ones have three masters and automatic recovery")
+    add("--seed", type=int, default=1, help="the first seed; even ones have three masters, and so write guards")
     add("--only", type=names, default=set(), metavar="NAMES", help="use no others from the tables of these names")
     add("--skip", type=names, default=set(), metavar="NAMES", help="do not use these")
     add("--guestfs", type=Path, metavar="FILE", help="read single files too, with the variables for libguestfs in FILE")
@@ -58,6 +59,7 @@ def parse_options():
 
 async def play(soak, deadline, previous):
     rounds = Decks(soak.stream("rounds"), soak.report)
+    soak.is_upgrading = bool(previous)
     await soak.cluster.up(previous)
     async with asyncio.TaskGroup() as tasks:
         watcher = tasks.create_task(soak.processes.watch())

@@ -56,8 +56,6 @@ async def create(soak, name=None, template=None):
     soak.cluster.define_os(f"writer{tag}", writer.installation(tag, disks))
     options = f"{placement(random, template)} {hardware(tag)} -o writer{tag}"
     options += "".join(f" --disk {index}:size={writer.DISK_MIB}M" for index in range(disks))
-    if "mirror" in options and len(soak.cluster.masters) > 1 and random.random() < 0.7:
-        options += " -B on_failure=recover"
     if await soak.jobs.run(f"instance add {options} --no-start {name}"):
         return await register(soak, name, Content(tag, disks, (writer.DISK_MIB,) * disks))
     return None

@@ -30,6 +30,11 @@ class Soak:
         self.outage = asyncio.Lock()
         # The UUIDs of the files that existed at a restore. Nothing may delete those that the configuration forgot.
         self.possible_orphans = set()
+        # Whether the cluster may still have the previous release's level.
+        self.is_upgrading = False
+
+    def has_write_guards(self):
+        return len(self.cluster.masters) >= 3 and not self.is_upgrading
 
     def stream(self, purpose):
         """Returns random numbers that do not depend on how many are drawn for other purposes."""

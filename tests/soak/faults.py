@@ -9,7 +9,7 @@ from cluster import FALLIBLE
 from deck import Table
 from model import volumes
 from processes import Guest, Process, ReplicaServer
-from report import eventually
+from report import Finding, eventually
 
 FAULTS = Table("faults")
 # How long the operator waits for a job during an outage. It may wait for one that needs the dead host.
@@ -56,22 +56,37 @@ async def power_on(soak, node):
         await soak.cluster.control(f"start {master}")
 
 
+async def fail_over(soak, instance, info):
+    """Fails an instance over from a dead host. It must be refused or lose nothing, or warn if there are no write guards."""
+    waiver, instance.may_boot = instance.content.waiver, True
+    will_lose = not soak.has_write_guards() and any(checks.replica_defects(soak, instance.content, info))
+    if will_lose:
+        waiver.is_given = True
+    job = await soak.jobs.commit(f"instance failover -f --fenced --shutdown-timeout 0 {info['name']}", PATIENCE_S)
+    if not job:
+        soak.report.count("failovers from a dead host", "refused")
+        waiver.is_given &= not will_lose
+    elif not will_lose:
+        soak.report.count("failovers from a dead host", "done")
+    # A master of the previous release does not warn.
+    elif soak.is_upgrading or "writes may be missing" in str(job["log"]):
+        soak.report.count("failovers from a dead host", "lost writes without a write guard")
+    else:
+        raise Finding(f"the failover of {instance.name} has lost writes without a warning")
+
+
 async def fail_over_from(soak, node):
-    """Follows the manual for a dead host. Each failover must be refused, or lose nothing."""
+    """Follows the manual for a dead host."""
     if any(info["pnode"] == node and recovers(info) for info in (await soak.cluster.instances()).values()):
         await asyncio.sleep(RECOVERY_S)
+    # An obstacle may keep the job from running.
     if not await soak.jobs.run(f"node modify --offline yes {node}", PATIENCE_S):
+        soak.report.count("failovers from a dead host", "node not marked offline")
         return
     for uuid, info in (await soak.cluster.instances()).items():
         instance = soak.model.instances.get(uuid)
-        if not instance or info["pnode"] != node or info["disk_template"] == "file":
-            continue
-        if any(checks.replica_defects(soak, instance.content, info)):
-            # The mirror broke too shortly before the outage: see "When a failover can lose writes" in the manual.
-            soak.report.count("failovers not tried", "unreported break of a mirror")
-            continue
-        instance.may_boot = True
-        await soak.jobs.run(f"instance failover -f --fenced --shutdown-timeout 0 {info['name']}", PATIENCE_S)
+        if instance and info["pnode"] == node and info["disk_template"] != "file":
+            await fail_over(soak, instance, info)
 
 
 def replica_servers(soak, info):

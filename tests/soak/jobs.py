@@ -60,6 +60,10 @@ class Jobs:
 
     async def run(self, line, patience_s=None, team=None):
         """Runs a job, kills it if it outlasts the patience, and returns whether it has committed."""
+        return bool(await self.commit(line, patience_s, team))
+
+    async def commit(self, line, patience_s=None, team=None):
+        """Does the same, but returns the description of a job that has committed, or None."""
         job, info = await self.submit(line, team), None
         if job:
             with contextlib.suppress(TimeoutError):
@@ -71,7 +75,7 @@ class Jobs:
         committed = bool(info) and (info["committed"] or info["status"] == "success")
         verb = re.match(r"(?:instance )?((?:snapshot |backup |node |job |cluster )?\S+)", line)[1]
         self.report.count("jobs committed" if committed else "jobs refused, failed or killed", verb)
-        return committed
+        return info if committed else None
 
     async def apply(self, description):
         """Applies a description, and returns the summaries of the steps that have committed."""

@@ -12,6 +12,13 @@ def volumes(info):
     return [*info["disks"], *filter(None, [info["tpm_store"]])]
 
 
+@dataclasses.dataclass
+class Waiver:
+    """Whether a failover without write guards has lost some of the data, as its warning said it might."""
+
+    is_given: bool = False
+
+
 @dataclasses.dataclass(frozen=True)
 class Content:
     """The least that a copy of an instance's disks must hold."""
@@ -21,6 +28,8 @@ class Content:
     written_disks: int
     sizes_mib: tuple
     last: int = 0
+    # All copies of the data share it, because a backup or a clone may be made before or after the loss.
+    waiver: Waiver = dataclasses.field(default_factory=Waiver, compare=False, repr=False)
 
     @property
     def volumes(self):
@@ -29,6 +38,8 @@ class Content:
 
     def defect(self, path, index):
         """Says why a file is no good copy of a disk, or returns None."""
+        if self.waiver.is_given:
+            return None
         try:
             if len(self.sizes_mib) <= index < self.volumes:
                 return tpm.defect(path, self.last)
@@ -54,7 +65,7 @@ class Instance:
     def acknowledge(self, number, tag, node):
         if tag != self.content.tag:
             raise Finding(f"{self.name} runs on {node} with the data of tag {tag}, not {self.content.tag}")
-        if number in self.acknowledged:
+        if number in self.acknowledged and not self.content.waiver.is_given:
             raise Finding(
                 f"{self.name} has lost writes or runs twice: "
                 f"it wrote record {number} again on {node}, after {self.content.last} was acknowledged"

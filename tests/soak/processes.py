@@ -143,7 +143,7 @@ class Processes:
         for number, tag in writer.acknowledgements(lines):
             instance.acknowledge(number, tag, guest.node)
             self.report.count("acknowledged writes", guest.node)
-        if tpm.LOST in lines:
+        if tpm.LOST in lines and not instance.content.waiver.is_given:
             raise Finding(f"{self.describe(guest)} has booted with a TPM that is older than its disk")
         if writer.BOOTED in lines and not instance.may_boot:
             raise Finding(f"{self.describe(guest)} has booted, although nothing was meant to stop it")

@@ -55,6 +55,19 @@ async def adopt(soak):
         yield f"{difference}; `{line}` exits with {result.returncode}: {result.stderr!r}"
 
 
+async def restore_configuration(soak, file, dead=None):
+    """Restores a backup of the configuration on node1. The host `dead` stays off."""
+    cluster = soak.cluster
+    masters = [master for node, master in cluster.masters.items() if node != dead]
+    for master in masters:
+        await cluster.control(f"kill {master}")
+    soak.possible_orphans |= cluster.stored_uuids()
+    await cluster.daemon_command("masterd", "node1", f"--restore {file}")
+    await cluster.daemon_command("masterd", "node1", "--accept-loss")
+    for master in masters:
+        await cluster.control(f"start {master}")
+
+
 async def repair_instances(soak):
     for uuid, info in (await soak.cluster.instances()).items():
         instance = soak.model.instances[uuid]
@@ -67,6 +80,8 @@ async def repair_instances(soak):
             result = await soak.cluster.gnt(f"instance sync-mirrors --wait {instance.name}")
             soak.report.log(f"sync-mirrors {instance.name}: exit {result.returncode} {result.stderr!r}")
             yield f"{instance.name} is not in sync: {replicas}"
+        elif soak.has_write_guards() and not all(replica["write_guard"] for replica in replicas):
+            yield f"{instance.name} lacks a write guard: {replicas}"
 
 
 async def repopulate(soak):
@@ -74,7 +89,9 @@ async def repopulate(soak):
     listed = await soak.cluster.instances()
     unmirrored = [instance for uuid, instance in soak.model.instances.items() if not listed[uuid]["snodes"]]
     lacking = MIRRORED_MIN - (len(listed) - len(unmirrored))
-    if len(listed) > INSTANCES:
+    if damaged := [instance for instance in soak.model.instances.values() if instance.content.waiver.is_given]:
+        await actions.remove(soak, damaged[0])
+    elif len(listed) > INSTANCES:
         await actions.remove(soak, soak.random.choice(list(soak.model.instances.values())))
     elif len(listed) < INSTANCES:
         for count in range(INSTANCES - len(listed)):

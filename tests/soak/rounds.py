@@ -13,6 +13,7 @@ from cluster import FALLIBLE, NODES
 from deck import Table
 from report import Finding, eventually
 from shelf import Shelf
+from windows import WINDOWS
 
 ROUNDS = Table("rounds")
 
@@ -122,6 +123,32 @@ async def stale_replica(soak):
             await faults.power_on(soak, node)
 
 
+@ROUNDS.entry(2)
+async def loss_window(soak):
+    """A primary dies at a moment when only a write guard could keep its replicas complete."""
+    instance, info = await choose_mirrored(soak)
+    if info["pnode"] not in FALLIBLE:
+        await actions.failover(soak, instance, info)
+        await repair.complete(soak, repair.repair_instances)
+        info = await soak.info(instance)
+    if info["pnode"] in FALLIBLE and (window := soak.decks.draw(WINDOWS)):
+        soak.report.log(f"window {window.__name__}, for {instance.name}")
+        await window(soak, instance, info)
+
+
+@ROUNDS.entry(1)
+async def recovery(soak):
+    """An instance has `on_failure=recover` for one round, if the cluster allows that. Faults hit its hosts."""
+    instance, _ = await choose_mirrored(soak)
+    is_changed = await soak.jobs.run(f"instance modify -B on_failure=recover {instance.name}")
+    async with workload(soak, spare=instance):
+        await strike(soak, 1)
+        fault = soak.random.choice([faults.kill_host, faults.unplug_host])
+        await fault(soak, await soak.info(instance) | {"snodes": []})
+    if is_changed:
+        await soak.cluster.insist(f"instance modify -B on_failure=default {instance.name}")
+
+
 @ROUNDS.entry(1)
 async def degraded_restart(soak):
     """A guest is restarted while its secondary is away, so its replica is resynced from a saved bitmap."""
@@ -194,13 +221,7 @@ async def restore(soak):
     async with workload(soak, actions.ADOPTABLE, at_least=2):
         await strike(soak, 1)
     await repair.complete(soak, repair.active_jobs)
-    for master in cluster.masters.values():
-        await cluster.control(f"kill {master}")
-    soak.possible_orphans |= cluster.stored_uuids()
-    await cluster.daemon_command("masterd", "node1", f"--restore {file}")
-    await cluster.daemon_command("masterd", "node1", "--accept-loss")
-    for master in cluster.masters.values():
-        await cluster.control(f"start {master}")
+    await repair.restore_configuration(soak, file)
     async with workload(soak, actions.ADOPTABLE):
         await soak.pause(1, 5)
     await repair.complete(soak, repair.adopt)
@@ -225,3 +246,4 @@ async def upgrade(soak):
             if position == len(daemons) // 2:
                 await strike(soak, 2)
     await repair.complete(soak, repair.repair_nodes, old_level)
+    soak.is_upgrading = False
