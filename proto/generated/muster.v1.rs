@@ -15764,6 +15764,9 @@ pub struct GuestCloudInit {
     /// The N of ethN for the NIC in each slot. Empty while N is the NIC's position.
     #[prost(map = "string, uint32", tag = "4")]
     pub interfaces: ::std::collections::HashMap<::prost::alloc::string::String, u32>,
+    /// In a state report, which has no keys: a digest of them, as a UUID.
+    #[prost(string, optional, tag = "5")]
+    pub reported_keys: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The network of a NIC, as in NetworkInfo.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

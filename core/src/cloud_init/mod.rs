@@ -5,6 +5,8 @@ mod interfaces;
 mod ssh_key;
 mod user_data;
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -31,6 +33,9 @@ pub struct CloudInit {
     pub user_data: UserData,
     #[serde(default, skip_serializing_if = "InterfaceNumbers::is_empty")]
     pub interfaces: InterfaceNumbers,
+    /// Stands for the keys in a node's state report, which has no room for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_keys: Option<Uuid>,
 }
 
 impl CloudInit {
@@ -41,7 +46,21 @@ impl CloudInit {
             ssh_keys: Vec::new(),
             user_data: UserData::default(),
             interfaces: InterfaceNumbers::default(),
+            reported_keys: None,
         }
+    }
+
+    /// Returns a digest of the set of keys.
+    pub fn keys_digest(&self) -> Uuid {
+        self.reported_keys.unwrap_or_else(|| {
+            let keys = BTreeSet::from_iter(self.ssh_keys.iter().map(SshKey::to_string));
+            Uuid::new_v5(&Uuid::nil(), Vec::from_iter(keys).join("\n").as_bytes())
+        })
+    }
+
+    /// Whether the seed of a running guest has other keys than the `configured` one, as far as its node has reported them.
+    pub fn has_other_keys(&self, configured: &CloudInit) -> bool {
+        self.reported_keys.is_some_and(|digest| digest != configured.keys_digest())
     }
 }
 

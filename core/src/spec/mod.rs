@@ -205,7 +205,11 @@ impl GuestSpec {
     /// Returns the specification without the content of its seed, which is secret and too large for a node's state report.
     #[must_use]
     pub fn public(&self) -> GuestSpec {
-        GuestSpec { cloud_init: self.cloud_init.as_ref().map(|seed| CloudInit::new(seed.id)), ..self.clone() }
+        let summary = |seed: &CloudInit| CloudInit {
+            reported_keys: Some(seed.keys_digest()),
+            ..CloudInit::new(seed.id)
+        };
+        GuestSpec { cloud_init: self.cloud_init.as_ref().map(summary), ..self.clone() }
     }
 
     /// Returns the sizes of the memory modules that were added since the start.

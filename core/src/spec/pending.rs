@@ -1,7 +1,10 @@
 //! Changes that wait for a guest's next start.
 
 use super::{GuestSpec, NicSpec};
-use crate::params::{Applies, HvParams, Params, Support};
+use crate::{
+    cloud_init::CloudInit,
+    params::{Applies, HvParams, Params, Support},
+};
 
 /// A difference between a running guest and its configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +44,18 @@ fn of_nic(index: usize, running: &NicSpec, configured: &NicSpec) -> Vec<PendingC
     changes
 }
 
+fn of_seed(running: Option<&CloudInit>, configured: Option<&CloudInit>) -> Option<PendingChange> {
+    let field = "cloud_init".to_owned();
+    if let (Some(running), Some(configured)) = (running, configured)
+        && running.id == configured.id
+        && running.has_other_keys(configured)
+    {
+        return change(field, "previous SSH keys", "new SSH keys");
+    }
+    let id = |seed: Option<&CloudInit>| seed.map_or("absent".to_owned(), |seed| seed.id.to_string());
+    change(field, &id(running), &id(configured))
+}
+
 impl GuestSpec {
     /// Lists what a start with the `configured` specification would change about this running guest.
     pub fn pending(&self, configured: &GuestSpec) -> Vec<PendingChange> {
@@ -52,9 +67,7 @@ impl GuestSpec {
         if self.machine.as_ref().is_some_and(|machine| machine.accel == configured.hv.accel) {
             changes.retain(|change| change.field != "hv/accel");
         }
-        let seed =
-            |spec: &GuestSpec| spec.cloud_init.as_ref().map_or("absent".to_owned(), |it| it.id.to_string());
-        changes.extend(change("cloud_init".to_owned(), &seed(self), &seed(configured)));
+        changes.extend(of_seed(self.cloud_init.as_ref(), configured.cloud_init.as_ref()));
         for (index, disk) in configured.data_disks().enumerate() {
             match self.disks.iter().find(|running| running.id == disk.id && running.slot.is_some()) {
                 Some(running) => {

@@ -1,11 +1,13 @@
 //! Builds a guest's cloud-init NoCloud seed: a FAT file system with the label that cloud-init looks for.
 //!
 //! The same specification must give the same bytes in every release, because a guest that migrates has part of the disk
-//! in its cache. The files are JSON, which cloud-init reads as YAML, so no value needs escaping rules of its own.
+//! in its cache. Only the vendor data may change: cloud-init ignores a torn copy of it, and its length moves no other file.
+//! The files are JSON, which cloud-init reads as YAML, so no value needs escaping rules of its own.
 
 mod network;
+mod vendor_data;
 
-use std::io::{self, Cursor, Write};
+use std::io::{self, Cursor, Seek, SeekFrom, Write};
 
 use fatfs::{FileSystem, FormatVolumeOptions, FsOptions};
 use muster_core::{cloud_init::CloudInit, spec::GuestSpec};
@@ -14,35 +16,38 @@ use serde_json::json;
 /// Room for the largest content: 64 KiB of user data, and 64 keys of 4 KiB that escaping can double.
 const IMAGE_BYTES: usize = 1024 * 1024;
 const LABEL: [u8; 11] = *b"CIDATA     ";
-/// Without this, cloud-init applies the network configuration only at the first boot, and a guest would keep an address
-/// that the cluster has given to another.
-const VENDOR_DATA: &str =
-    "#cloud-config\n{\"updates\": {\"network\": {\"when\": [\"boot-new-instance\", \"boot\"]}}}\n";
+/// The part of the vendor data that lies before the user data: one sector. The rest follows all other files.
+const VENDOR_HEAD_BYTES: usize = 512;
 /// NoCloud requires the file.
 const NO_USER_DATA: &str = "#cloud-config\n{}\n";
 
-/// Returns the names and contents of the seed's files.
-fn files(guest: &GuestSpec, seed: &CloudInit) -> [(&'static str, String); 4] {
-    let meta_data =
-        json!({ "instance-id": seed.id, "local-hostname": guest.name, "public-keys": seed.ssh_keys });
-    let user_data = if seed.user_data.is_empty() { NO_USER_DATA } else { seed.user_data.expose() };
-    [
-        ("meta-data", format!("{meta_data:#}\n")),
-        ("network-config", format!("{:#}\n", network::config(&guest.nics, &seed.interfaces))),
-        ("vendor-data", VENDOR_DATA.to_owned()),
-        ("user-data", user_data.to_owned()),
-    ]
-}
-
 /// Returns the disk image of the seed.
 pub(crate) fn image(guest: &GuestSpec, seed: &CloudInit) -> io::Result<Vec<u8>> {
+    build(guest, seed, vendor_data::text().as_bytes())
+}
+
+fn build(guest: &GuestSpec, seed: &CloudInit, vendor_data: &[u8]) -> io::Result<Vec<u8>> {
+    let meta_data =
+        json!({ "instance-id": seed.id, "local-hostname": guest.name, "public-keys": seed.ssh_keys });
+    let meta_data = format!("{meta_data:#}\n");
+    let network = format!("{:#}\n", network::config(&guest.nics, &seed.interfaces));
+    let user_data = if seed.user_data.is_empty() { NO_USER_DATA } else { seed.user_data.expose() };
+    let (vendor_head, vendor_rest) = vendor_data.split_at(VENDOR_HEAD_BYTES.min(vendor_data.len()));
+
     let mut disk = Cursor::new(vec![0; IMAGE_BYTES]);
     fatfs::format_volume(&mut disk, FormatVolumeOptions::new().volume_label(LABEL))?;
     disk.set_position(0);
     let volume = FileSystem::new(&mut disk, FsOptions::new())?;
-    for (name, content) in files(guest, seed) {
+    for (name, content) in [
+        ("meta-data", meta_data.as_bytes()),
+        ("network-config", network.as_bytes()),
+        ("vendor-data", vendor_head),
+        ("user-data", user_data.as_bytes()),
+        ("vendor-data", vendor_rest),
+    ] {
         let mut file = volume.root_dir().create_file(name)?;
-        file.write_all(content.as_bytes())?;
+        file.seek(SeekFrom::End(0))?;
+        file.write_all(content)?;
         file.flush()?;
     }
     volume.unmount()?;
@@ -97,9 +102,18 @@ mod tests {
 
     /// A change, such as by a new version of the FAT library, needs a version in the specification of running guests.
     #[test]
-    fn the_bytes_of_a_seed_never_change() {
+    fn only_the_vendor_data_of_a_seed_may_change() {
         let (guest, seed) = sample();
-        let digest = muster_host::hex_of(&Sha256::digest(image(&guest, &seed).unwrap()));
+        let released = build(&guest, &seed, vendor_data::NETWORK_UPDATES.as_bytes()).unwrap();
+        let digest = muster_host::hex_of(&Sha256::digest(&released));
         assert_eq!(digest, "45cac51dfebff44245696adfbc7eb1edadeec9e4caa188816f2222bda3fb82d2");
+
+        let current = image(&guest, &seed).unwrap();
+        for name in ["meta-data", "network-config", "user-data"] {
+            let content = read(released.clone(), name);
+            let offset = |image: &[u8]| image.windows(content.len()).position(|it| it == content.as_bytes());
+            assert_eq!(offset(&current), Some(offset(&released).unwrap()), "{name}");
+        }
+        assert_eq!(read(current, "vendor-data"), vendor_data::text());
     }
 }

@@ -88,12 +88,14 @@ impl Field for CloudInit {
             ssh_keys: Field::read("guest.cloud_init.ssh_keys", wire.ssh_keys)?,
             user_data: Field::read("guest.cloud_init.user_data", wire.user_data)?,
             interfaces: InterfaceNumbers(wire.interfaces.iter().map(interface).collect::<Result<_, _>>()?),
+            reported_keys: Field::read("guest.cloud_init.reported_keys", wire.reported_keys)?,
         })
     }
     fn write(self) -> Self::Wire {
-        let CloudInit { id, ssh_keys, user_data, interfaces } = self;
+        let CloudInit { id, ssh_keys, user_data, interfaces, reported_keys } = self;
         v1::GuestCloudInit {
             id: id.write(),
+            reported_keys: reported_keys.write(),
             ssh_keys: ssh_keys.write(),
             user_data: user_data.write(),
             interfaces: interfaces

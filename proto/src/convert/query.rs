@@ -264,7 +264,10 @@ pub fn running_guest(cluster: &Cluster, instance: &Instance, running: GuestSpec)
     // Most guests have no pending changes, and comparing types is much cheaper than comparing texts.
     let is_same = (&running.be, &running.hv, &running.disks, &running.nics)
         == (&next.be, &next.hv, &next.disks, &next.nics)
-        && running.cloud_init.as_ref().map(|seed| seed.id) == next.cloud_init.as_ref().map(|seed| seed.id);
+        && match (&running.cloud_init, &next.cloud_init) {
+            (Some(running), Some(next)) => running.id == next.id && !running.has_other_keys(next),
+            (running, next) => running == next,
+        };
     let pending = if is_same { Vec::new() } else { running.pending(&next) };
     let change =
         |PendingChange { field, running, configured }| v1::PendingChange { field, running, configured };

@@ -101,7 +101,7 @@ fn policy(text: &str) {
 
 fn read_spec(message: &[u8]) {
     let Some(spec) = decode_spec(message) else { return };
-    assert_eq!(decode_spec(&encode_spec(&spec)).as_ref(), Some(&spec));
+    assert_eq!(decode_spec(&encode_spec(&spec)), Some(spec.public()));
     assert_eq!(GuestSpec::try_from(v1::Guest::from(spec.clone())).expect("it was read before"), spec);
     // A migration stores it with the job.
     assert_eq!(decode::<GuestSpec>("guest", &encode(&spec)).expect("it was read before"), spec);

@@ -55,15 +55,21 @@ pub(super) fn slowly(cluster: &Cluster, line: &str) -> Output {
 
 /// Returns the command that runs a shell line in a guest. It fails if the instance's host key has changed.
 pub(super) fn ssh(cluster: &Cluster, instance: &str, line: &str) -> Command {
+    ssh_with_key(cluster, "id_ed25519", instance, line)
+}
+
+/// Likewise, with the private key of this name in the cluster's directory.
+pub(super) fn ssh_with_key(cluster: &Cluster, key: &str, instance: &str, line: &str) -> Command {
     let master = fs::read_to_string(cluster.dir().join("master/masterd.pid")).unwrap();
     let mut command = Command::new("nsenter");
     command
         .args(["--target", master.trim(), "--net", "ssh", "-F", "none", "-i"])
-        .arg(cluster.dir().join("id_ed25519"));
+        .arg(cluster.dir().join(key));
     let known_hosts = format!("UserKnownHostsFile={}/known_hosts", cluster.dir().display());
     let info = cluster.instance(instance);
     for option in [
         "BatchMode=yes",
+        "IdentitiesOnly=yes",
         "ConnectTimeout=30",
         "StrictHostKeyChecking=accept-new",
         &known_hosts,

@@ -9,6 +9,7 @@ mod iso;
 mod lab;
 mod ova;
 mod resizing;
+mod ssh_keys;
 mod standby;
 mod trusted_boot;
 mod vendor_forms;

@@ -1,6 +1,7 @@
 //! When an instance has a seed, and when cloud-init sees a new instance in it.
 
 use super::{ADD, add_image, cluster, file, key, key_file, seed};
+use crate::harness::cluster::wait_for;
 
 #[test]
 fn images_keys_and_user_data_imply_a_seed() {
@@ -19,7 +20,7 @@ fn images_keys_and_user_data_imply_a_seed() {
         has_seed(&format!("-o debian --ssh-key {keys}")) && has_seed(&format!("-o none --user-data {data}"))
     );
 
-    cluster.ok(&format!("cluster modify --default-ssh-key {keys}")).says(&["keep the keys that they have"]);
+    cluster.ok(&format!("cluster modify --default-ssh-key {keys}")).says(&["until their next start"]);
     assert!(has_seed("-o debian"));
     assert!(
         !has_seed("-o none") && !has_seed("-o debian --no-install") && !has_seed("-o debian --no-cloud-init")
@@ -40,11 +41,11 @@ fn an_image_without_any_key_gets_a_warning() {
 }
 
 #[test]
-fn only_new_keys_or_user_data_change_the_instance_id() {
+fn only_new_user_data_changes_the_instance_id() {
     let cluster = cluster(2);
     let (one, two) = (key_file(&cluster, 1), key_file(&cluster, 2));
     cluster.ok(&format!("instance add -t mirror -n node1:node2 -s 1M -o debian --ssh-key {one} web1"));
-    let mut last = seed(&cluster, "web1");
+    let last = seed(&cluster, "web1");
     for line in [
         "instance reboot -t full web1",
         "instance failover -f web1",
@@ -61,17 +62,37 @@ fn only_new_keys_or_user_data_change_the_instance_id() {
         assert_eq!(cluster.instances()[0].cloud_init.as_ref(), Some(&last), "{line}");
     }
     let data = format!("--user-data {}", file(&cluster, "data", "#cloud-config\n"));
-    for flags in [&*format!("--ssh-key {two}"), &data, "--no-user-data", "--no-ssh-keys"] {
-        cluster.ok(&format!("instance modify {flags} web1")).says(&["repeats its first-boot setup"]);
-        let now = seed(&cluster, "web1");
-        assert_ne!(std::mem::replace(&mut last, now).instance_id, last.instance_id, "{flags}");
+    cluster.ok(&format!("instance modify {data} web1")).says(&["repeats its first-boot setup"]);
+    assert_ne!(seed(&cluster, "web1").instance_id, last.instance_id);
+
+    let last = seed(&cluster, "web1");
+    for flags in [&data, &*format!("--ssh-key {two}"), "--no-ssh-keys", "--no-user-data"] {
+        cluster.ok(&format!("instance modify {flags} web1")).does_not_say("first-boot");
+        assert_eq!(seed(&cluster, "web1").instance_id, last.instance_id, "{flags}");
     }
     cluster.ok("instance modify --no-cloud-init web1");
     assert_eq!(cluster.instance("web1").cloud_init, None);
 }
 
 #[test]
-fn an_import_under_another_name_is_a_new_instance() {
+fn changed_keys_are_pending_until_the_next_start() {
+    let cluster = cluster(1);
+    let names = ["web1", "web2", "web3"];
+    for name in names {
+        cluster.ok(&format!("{ADD} -o debian --ssh-key {} {name}", key_file(&cluster, 1)));
+    }
+    let pending =
+        || names.map(|name| cluster.ok(&format!("instance info {name}")).stdout.contains("new SSH keys"));
+    let change = format!("instance modify --ssh-key {} web2", key_file(&cluster, 2));
+    cluster.ok(&change).says(&["web2 accepts its previous SSH keys", "reboot -t full"]);
+    wait_for("only web2 needs a restart", || pending() == [false, true, false]);
+    cluster.ok(&format!("cluster modify --default-ssh-key {}", key_file(&cluster, 3)));
+    cluster.ok("instance reboot -t full web2");
+    wait_for("only the others need a restart", || pending() == [true, false, true]);
+}
+
+#[test]
+fn a_copy_under_another_name_is_a_new_instance_without_user_data() {
     let cluster = cluster(1);
     let (keys, data) = (key_file(&cluster, 1), file(&cluster, "data", "#cloud-config\n"));
     cluster.ok(&format!(
@@ -85,12 +106,20 @@ fn an_import_under_another_name_is_a_new_instance() {
     };
     import("web1");
     assert_eq!(seed(&cluster, "web1"), exported);
+    cluster.ok("instance remove -f web1");
+    import(&format!("--ssh-key {} web1", key_file(&cluster, 2)));
+    assert_eq!(seed(&cluster, "web1").instance_id, exported.instance_id);
     assert_eq!(cluster.instance("web1").os_params_private, ["token"]);
 
-    import("clone");
-    let clone = seed(&cluster, "clone");
-    assert_ne!(clone.instance_id, exported.instance_id);
-    assert_eq!((clone.ssh_keys, clone.user_data_bytes), (exported.ssh_keys, exported.user_data_bytes));
+    import("old").says(&["old does not get the user data of web1"]);
+    cluster.ok("instance clone web1 clone").says(&["clone does not get the user data of web1"]);
+    for (name, keys) in [("old", 1), ("clone", 2)] {
+        let copy = seed(&cluster, name);
+        assert_ne!(copy.instance_id, exported.instance_id);
+        assert_eq!((copy.ssh_keys, copy.user_data_bytes), (vec![key(keys)], 0), "{name}");
+    }
+    import(&format!("--user-data {data} again")).does_not_say("user data");
+    assert_eq!(seed(&cluster, "again").user_data_bytes, exported.user_data_bytes);
 
     import(&format!("--ssh-key {} --no-user-data other", key_file(&cluster, 2)));
     let other = seed(&cluster, "other");

@@ -321,6 +321,9 @@ pub(crate) fn check_settings(export: &Export) -> Result<(), Box<dyn Error>> {
     }
     if let Some(seed) = &export.cloud_init {
         UserData::parse_unchecked(seed.user_data.expose())?;
+        if seed.reported_keys.is_some() {
+            return Err("cloud_init has the unknown key reported_keys".into());
+        }
         if seed.ssh_keys.len() > SSH_KEYS_MAX {
             return Err(format!("an instance can have at most {SSH_KEYS_MAX} SSH keys").into());
         }

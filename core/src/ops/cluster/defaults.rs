@@ -103,7 +103,7 @@ impl DefaultsChange {
         }
         let has_seeds = || before.instances.values().any(|instance| instance.cloud_init.is_some());
         if before.defaults.ssh_keys != after.defaults.ssh_keys && has_seeds() {
-            let warning = "cloud-init installs SSH keys at a guest's first boot, so installed guests keep the keys that they have";
+            let warning = "running guests accept their previous SSH keys until their next start";
             warnings.push(warning.to_owned());
         }
         let upkeep = after.defaults.upkeep();

@@ -72,7 +72,7 @@ fn compare_seed(
     now: &CloudInitChange,
     wanted: &CloudInitChange,
 ) -> CloudInitChange {
-    // Their order must not count: a new seed makes the guest generate new host keys.
+    // Their order means nothing to the guest.
     let keys = |seed: &CloudInitChange| {
         Some(BTreeSet::from_iter(SshKey::unique(seed.ssh_keys.as_ref()?).into_iter().map(String::from)))
     };

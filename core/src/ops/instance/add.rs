@@ -238,13 +238,13 @@ impl InstanceAdd {
     }
 }
 
-/// Applies the requested OS, its parameters and the cloud-init settings.
+/// Applies the requested OS, its parameters and the cloud-init settings, and returns the warnings.
 fn set_up_os(
     op: &InstanceAdd,
     cluster: &Cluster,
     instance: &mut Instance,
     export: Option<&Export>,
-) -> Result<(), Refusal> {
+) -> Result<Vec<String>, Refusal> {
     if let Some(os) = op.os.as_ref().filter(|os| export.is_none_or(|export| export.os != **os)) {
         install::set_os(cluster, instance, os)?;
     }
@@ -255,14 +255,20 @@ fn set_up_os(
         )));
     }
     install::change_params(instance, &op.os_params, &op.os_params_private)?;
-    // Under its own name an import restores a machine. Under another it is a clone, which needs its own SSH host keys.
-    if let Some(seed) = &mut instance.cloud_init
-        && export.is_some_and(|export| export.instance != op.name)
-    {
-        seed.id = instance.uuid;
+    let mut warnings = Vec::new();
+    // Under its own name an import restores a machine. Under another it is a clone.
+    if let Some(export) = export.filter(|export| export.instance != op.name) {
+        let had_user_data = install::renew_identity(instance);
+        if had_user_data && op.cloud_init.user_data.is_none() && op.cloud_init.enabled != Some(false) {
+            let (name, source) = (&op.name, &export.instance);
+            warnings.push(format!(
+                "{name} does not get the user data of {source}, which would run again on its disks"
+            ));
+        }
     }
     let is_implied = op.installs(instance) && install::implies_cloud_init(cluster, instance);
-    install::change_cloud_init(instance, &op.cloud_init, is_implied, instance.uuid)
+    install::change_cloud_init(instance, &op.cloud_init, is_implied, instance.uuid)?;
+    Ok(warnings)
 }
 
 /// Adds the exported devices, which keep their slots, and then the new ones: NICs first, so that NIC 0 gets port 0 however
@@ -442,7 +448,7 @@ impl Operation for InstanceAdd {
             .transpose()?;
         let saved = export.or(original.as_ref().map(|it| &it.saved));
         let mut instance = bare_instance(self, given, primary, saved)?;
-        set_up_os(self, cluster, &mut instance, saved)?;
+        let dropped = set_up_os(self, cluster, &mut instance, saved)?;
         self.source.iter().try_for_each(|source| source.check_dumps(&instance))?;
         import::restore_hardware(cluster, &mut instance, export);
         let ejected =
@@ -451,6 +457,7 @@ impl Operation for InstanceAdd {
         let mut draft = Draft::new(given, instance, self.secondary.clone());
         add_devices(self, &mut draft, export, original.as_ref())?;
         let (mut instance, mut warnings) = draft.finish()?;
+        warnings.extend(dropped);
         warnings.extend(ejected);
         if export.is_some() {
             warnings.extend(import::drop_recovery(self, cluster, &mut instance)?);

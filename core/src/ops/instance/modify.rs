@@ -181,13 +181,7 @@ impl InstanceModify {
         let fresh_id = plan_parts::fresh_uuid(given, plan_parts::OBJECT);
         install::change_cloud_init(&mut after, &self.cloud_init, false, fresh_id)?;
         let mut warnings = guest::change_params(given.cluster, &mut after, &self.hv, &self.be)?;
-        if after.cloud_init.as_ref().is_some_and(|seed| seed.id == fresh_id) {
-            warnings.push(format!(
-                "at the next start of {}, cloud-init repeats its first-boot setup: it runs the user data, generates new SSH \
-                 host keys, and adds the SSH keys without removing earlier ones",
-                after.name
-            ));
-        }
+        warnings.extend(install::cloud_init_warnings(before, &after));
         Ok((after, warnings))
     }
 

@@ -95,10 +95,12 @@ fn only_calls_carry_the_content_of_a_seed() {
         ssh_keys: change.ssh_keys.unwrap(),
         user_data: change.user_data.unwrap(),
         interfaces: vec![(muster_core::devices::Slot::Port(1), 1)].into(),
+        reported_keys: None,
     };
+    let reported = CloudInit { reported_keys: Some(seed.keys_digest()), ..CloudInit::new(id) };
     let spec = GuestSpec { cloud_init: Some(seed), ..complete() };
     assert_eq!(GuestSpec::try_from(v1::Guest::from(spec.clone())).as_ref(), Ok(&spec));
-    assert_eq!(decode_spec(&encode_spec(&spec)).unwrap().cloud_init, Some(CloudInit::new(id)));
+    assert_eq!(decode_spec(&encode_spec(&spec)).unwrap().cloud_init, Some(reported));
 }
 
 #[test]

@@ -52,8 +52,8 @@ pub(crate) fn implies_cloud_init(cluster: &Cluster, instance: &Instance) -> bool
     instance.os_is_image || (!instance.os.is_none() && !cluster.defaults.ssh_keys.is_empty())
 }
 
-/// Changes the instance's cloud-init settings. New keys or user data get `fresh_id`, because cloud-init would not apply
-/// them otherwise.
+/// Changes the instance's cloud-init settings. New user data gets `fresh_id`, because cloud-init would not run it otherwise.
+/// The seed's vendor data applies keys at every boot.
 pub(crate) fn change_cloud_init(
     instance: &mut Instance,
     change: &CloudInitChange,
@@ -69,18 +69,48 @@ pub(crate) fn change_cloud_init(
         }
         return Ok(());
     }
-    let before = before.map_or_else(|| CloudInit::new(fresh_id), |before| *before);
-    let mut after = CloudInit {
-        id: before.id,
-        ssh_keys: SshKey::unique(change.ssh_keys.as_ref().unwrap_or(&before.ssh_keys)),
-        user_data: change.user_data.as_ref().unwrap_or(&before.user_data).clone(),
-        interfaces: before.interfaces.clone(),
-    };
-    if after != before {
-        after.id = fresh_id;
+    let mut seed = before.unwrap_or_else(|| Box::new(CloudInit::new(fresh_id)));
+    if let Some(keys) = &change.ssh_keys {
+        seed.ssh_keys = SshKey::unique(keys);
     }
-    instance.cloud_init = Some(Box::new(after));
+    if let Some(data) = &change.user_data {
+        if !data.is_empty() && *data != seed.user_data {
+            seed.id = fresh_id;
+        }
+        seed.user_data = data.clone();
+    }
+    instance.cloud_init = Some(seed);
     Ok(())
+}
+
+/// Makes the copy of a guest a new machine for cloud-init, which then generates its SSH host keys. The source's user data would
+/// run again on the copied disks, so it is dropped. Returns whether there was any.
+pub(crate) fn renew_identity(copy: &mut Instance) -> bool {
+    let Some(seed) = &mut copy.cloud_init else { return false };
+    seed.id = copy.uuid;
+    !std::mem::take(&mut seed.user_data).is_empty()
+}
+
+/// Says what a change of the cloud-init settings does to an installed guest, and when.
+pub(crate) fn cloud_init_warnings(before: &Instance, after: &Instance) -> Vec<String> {
+    let (name, mut warnings) = (&after.name, Vec::new());
+    let (old, new) = (before.cloud_init.as_deref(), after.cloud_init.as_deref());
+    if new.is_some_and(|new| old.is_none_or(|old| old.id != new.id)) {
+        warnings.push(format!(
+            "at the next start of {name}, cloud-init repeats its first-boot setup: it runs the user data, and generates new \
+             SSH host keys"
+        ));
+    }
+    match (old, new) {
+        (Some(old), Some(new)) if after.up && old.keys_digest() != new.keys_digest() => warnings.push(format!(
+            "{name} accepts its previous SSH keys until its next start: run gnt-instance reboot -t full {name}"
+        )),
+        (Some(old), None) if !old.ssh_keys.is_empty() => {
+            warnings.push(format!("without a seed, the guest of {name} keeps the SSH keys that it has"));
+        }
+        _ => {}
+    }
+    warnings
 }
 
 /// Keeps the interface names that the seed has given to the NICs of `before`.

@@ -2,7 +2,7 @@
 
 use super::{after, calls, committed, modify, plan, refused};
 use crate::{
-    cloud_init::{CloudInitChange, SshKey},
+    cloud_init::{CloudInitChange, SshKey, UserData},
     devices::DiskSettings,
     disk_template::DiskTemplate,
     hypervisor::HypervisorKind,
@@ -76,7 +76,7 @@ fn images_keys_and_default_keys_imply_a_seed() {
 }
 
 #[test]
-fn only_new_content_changes_the_instance_id() {
+fn only_new_user_data_changes_the_instance_id() {
     let op = InstanceAdd { cloud_init: examples::cloud_init(), ..add("debian13") };
     let mut cluster = committed(&op, &cluster());
     let id = uuid::Uuid::from_u128(7);
@@ -85,6 +85,11 @@ fn only_new_content_changes_the_instance_id() {
     assert_eq!(after(&change(examples::cloud_init()), &cluster).cloud_init.unwrap().id, id);
     let other =
         change(CloudInitChange { ssh_keys: Some(vec![SshKey::example(3)]), ..CloudInitChange::default() });
+    assert_eq!(after(&other, &cluster).cloud_init.unwrap().id, id);
+    let other = change(CloudInitChange {
+        user_data: UserData::parse("#!/bin/true").ok(),
+        ..CloudInitChange::default()
+    });
     assert_ne!(after(&other, &cluster).cloud_init.unwrap().id, id);
     assert!(plan(&other, &cluster).warnings.concat().contains("repeats its first-boot setup"));
     refused(
