@@ -18,8 +18,12 @@ use tonic::Status;
 use super::subject::Subject;
 use crate::leader::state::LeaderState;
 
+pub(super) fn is_current(term: &LeaderState) -> bool {
+    term.candidate.level.get() == Level::CURRENT
+}
+
 pub(super) fn check(term: &LeaderState, subject: &Subject<'_>) -> Result<(), Status> {
-    if term.candidate.level.get() == Level::CURRENT {
+    if is_current(term) {
         return Ok(());
     }
     let words = Vocabulary::new_words();

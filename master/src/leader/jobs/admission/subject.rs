@@ -34,6 +34,7 @@ impl<'a> Subject<'a> {
             seed: Uuid::new_v4(),
             now_ms: wall_clock_ms(),
             repair: repair(&term.handle, op),
+            has_current_level: super::level::is_current(term),
             ..SubmitContext::default()
         };
         let (local, undone) = (term.handle.nodes.local(), term.handle.view.queue_rules().undone);
