@@ -317,6 +317,7 @@ impl Edit {
                 for snapshot in instance.snapshots.iter_mut().filter(|it| was_frozen(it.uuid, outputs)) {
                     Arc::make_mut(snapshot).consistency = Consistency::Frozen;
                 }
+                instance.record_stop(crate::calls::is_clean_stop(outputs));
                 if let Some(standby) = &mut instance.standby {
                     standby.is_applied |= outputs.iter().any(|output| !output.same.is_empty());
                 }
@@ -574,6 +575,7 @@ fn fill_export(export: &mut Export, outputs: &[Output]) {
     if let Some(path) = outputs.iter().find_map(|output| output.path.clone()) {
         export.path = path;
     }
+    export.did_shutdown |= crate::calls::is_clean_stop(outputs) == Some(true);
     export.settle_blank_disks(|index| outputs.iter().any(|output| output.empty_disks.contains(&index)));
     if let Some(generation) = &mut export.generation {
         generation.is_incremental = outputs.iter().any(|output| output.continues_chain);

@@ -11,6 +11,7 @@ use muster_core::{
     calls::{MirrorCall, NodeCall, OsContext, Output},
     devices::PoolName,
     model::backup::manifest,
+    names::InstanceName,
     os_image::OsImage,
     spec::{DiskSpec, GuestSpec},
     storage::VolumeRef,
@@ -25,7 +26,7 @@ use crate::{
     backup,
     cancel::Cancel,
     ganeti,
-    hypervisor::{HypervisorKind, MirrorTarget, Mirrors, StartRequest},
+    hypervisor::{GuestEnd, HypervisorKind, MirrorTarget, Mirrors, StartRequest, Stopped},
     network::add_deferred_routes,
     node::{Node, volume_calls},
     os::OsError,
@@ -117,8 +118,15 @@ fn dispatch(
             start(on, guest, *force, *paused, cancel)
         }
         NodeCall::GuestResume { instance, .. } => resume(on, *instance, cancel),
-        NodeCall::GuestStop { instance, timeout_ms, .. } => stop(on, *instance, *timeout_ms, cancel),
-        NodeCall::GuestReboot { instance, timeout_ms, .. } => reboot(on, *instance, *timeout_ms, cancel),
+        NodeCall::GuestStop { instance, name, timeout_ms, never_forces } => {
+            if *never_forces {
+                shut_down(on, *instance, *timeout_ms, cancel)?;
+            }
+            stop(on, *instance, name, *timeout_ms, cancel)
+        }
+        NodeCall::GuestReboot { instance, name, timeout_ms } => {
+            reboot(on, *instance, name, *timeout_ms, cancel)
+        }
         NodeCall::OsCreate { guest, reinstall, context } => install(on, guest, context, *reinstall, task),
         NodeCall::OsRename { guest, old_name, context } => {
             prepare_writes(on, guest)?;
@@ -141,12 +149,7 @@ fn dispatch(
             done(on.disks.resize(disk, *size_mib, task))
         }
         NodeCall::ExportStage { export } => done(on.exports.stage(*export)),
-        NodeCall::ExportPublish { export, manifest } => {
-            let path =
-                on.exports.publish(*export, manifest, tell, cancel).map_err(|error| error_chain(&error))?;
-            let empty_disks = backup::empty_images(&path).map_err(|error| error_chain(&error))?;
-            Ok(Output { path: Some(path.display().to_string()), empty_disks, ..Output::default() })
-        }
+        NodeCall::ExportPublish { export, manifest } => publish_export(on, *export, manifest, task),
         NodeCall::ExportRemove { export } => done(on.exports.remove(*export)),
         NodeCall::ExportCheck { export } => done(on.exports.check(*export, task.bandwidth, tell, cancel)),
         NodeCall::DisksSnapshot { instance, disks, .. } => {
@@ -159,17 +162,54 @@ fn dispatch(
     }
 }
 
-fn reboot(on: &Node, instance: Uuid, timeout_ms: u64, cancel: &Cancel) -> Result<Output, String> {
+fn publish_export(on: &Node, export: Uuid, manifest: &str, task: Task<'_>) -> Result<Output, String> {
+    let path =
+        on.exports.publish(export, manifest, task.tell, task.cancel).map_err(|error| error_chain(&error))?;
+    let empty_disks = backup::empty_images(&path).map_err(|error| error_chain(&error))?;
+    Ok(Output { path: Some(path.display().to_string()), empty_disks, ..Output::default() })
+}
+
+fn reboot(
+    on: &Node,
+    instance: Uuid,
+    name: &InstanceName,
+    timeout_ms: u64,
+    cancel: &Cancel,
+) -> Result<Output, String> {
     may_resume(on, instance)?;
     let hypervisor = on.hypervisors.require_guest(instance).map_err(|error| error_chain(&error))?;
-    done(hypervisor.reboot(instance, Duration::from_millis(timeout_ms), cancel))
+    let rebooted = hypervisor.reboot(instance, Duration::from_millis(timeout_ms), cancel);
+    let was_clean = rebooted.map_err(|error| error_chain(&error))?;
+    if was_clean || timeout_ms == 0 {
+        return Ok(Output::default());
+    }
+    Ok(warned(vec![format!("{name} did not shut down, and was reset")]))
+}
+
+fn shut_down(on: &Node, instance: Uuid, timeout_ms: u64, cancel: &Cancel) -> Result<(), String> {
+    let Some(hypervisor) = on.hypervisors.of_guest(instance) else { return Ok(()) };
+    hypervisor
+        .shut_down(instance, Duration::from_millis(timeout_ms), cancel)
+        .map_err(|error| error_chain(&error))
 }
 
 /// Stops a guest. One that is gone counts as stopped, because undos and repeats rely on that.
-fn stop(on: &Node, instance: Uuid, timeout_ms: u64, cancel: &Cancel) -> Result<Output, String> {
+fn stop(
+    on: &Node,
+    instance: Uuid,
+    name: &InstanceName,
+    timeout_ms: u64,
+    cancel: &Cancel,
+) -> Result<Output, String> {
     let Some(hypervisor) = on.hypervisors.of_guest(instance) else { return Ok(Output::default()) };
     let stopped = hypervisor.stop(instance, Duration::from_millis(timeout_ms), cancel);
-    stopped.map(warned).map_err(|error| error_chain(&error))
+    let Stopped { end, mut warnings } = stopped.map_err(|error| error_chain(&error))?;
+    // Without a timeout, the plan has asked for force.
+    if end == GuestEnd::Forced && timeout_ms > 0 {
+        warnings.push(format!("{name} did not shut down, and was forced off"));
+    }
+    let is_clean_stop = (end != GuestEnd::Absent).then_some(end == GuestEnd::ShutDown);
+    Ok(Output { is_clean_stop, ..warned(warnings) })
 }
 
 /// Fills a guest's disks with a new system, or from the dumps of a Ganeti export.

@@ -13599,9 +13599,12 @@ pub struct BackupExport {
     pub node: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub no_shutdown: bool,
-    /// Seconds for a clean shutdown before it is forced; default 120.
+    /// Seconds for a clean shutdown; default 120. 0 forces the guest off at once.
     #[prost(uint32, optional, tag = "10")]
     pub shutdown_timeout_s: ::core::option::Option<u32>,
+    /// Forces the guest off if it does not shut down in time. Otherwise the job fails.
+    #[prost(bool, tag = "15")]
+    pub force_stop: bool,
     /// Any of the following adds a generation instead of replacing the plain export.
     /// Stores only the changes since the last generation, and implies no_shutdown.
     #[prost(bool, tag = "11")]
@@ -15887,6 +15890,9 @@ pub struct GuestStop {
     /// The instance's label, for people.
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
+    /// Fails instead of forcing it.
+    #[prost(bool, tag = "4")]
+    pub never_forces: bool,
 }
 /// A guest goes through its firmware again; one that is down is not started.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16434,7 +16440,7 @@ pub struct Output {
     /// MigrateMachine: the specification of the running guest.
     #[prost(message, optional, tag = "6")]
     pub running: ::core::option::Option<Guest>,
-    /// GuestStop: the output of a QEMU that failed to receive a migration.
+    /// For example, that GuestStop has forced the guest off.
     #[prost(string, repeated, tag = "7")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// CopiesServe: by the copy's uuid.
@@ -16479,6 +16485,9 @@ pub struct Output {
     /// PatternWrite: the median time of a small write and a flush.
     #[prost(uint64, optional, tag = "25")]
     pub flush_us: ::core::option::Option<u64>,
+    /// GuestStop: whether the guest's own system has shut it down. Absent if there was no guest.
+    #[prost(bool, optional, tag = "26")]
+    pub is_clean_stop: ::core::option::Option<bool>,
 }
 /// Where an image is.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -80,6 +80,7 @@ pub(crate) enum BackupOperation {
     /// Export an instance's disks to a node
     ///
     /// A plain export replaces the previous plain one on that node. --incremental, --keep and --schedule add a generation instead.
+    #[command(mut_arg("seconds", |arg| arg.help("Seconds to wait for a clean shutdown; 0 forces the guest off [default: 120]")))]
     #[command(after_help = "Example: gnt-backup export -n node3 --incremental --keep 7 web1")]
     Export {
         /// The instance
@@ -105,6 +106,9 @@ pub(crate) enum BackupOperation {
         remote: Option<RemoteName>,
         #[command(flatten)]
         timeout: ShutdownTimeout,
+        /// Force the guest off if it does not shut down in time, instead of failing
+        #[arg(long, conflicts_with_all = ["noshutdown", "incremental", "schedule", "remote"])]
+        force_stop: bool,
         /// Has no effect: the transfer needs no extra time to start
         #[arg(long, help_heading = ganeti::HEADING)]
         long_sleep: bool,

@@ -196,6 +196,7 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
             schedule,
             remote,
             timeout,
+            force_stop,
             long_sleep,
             prompt: _,
             operation,
@@ -204,6 +205,7 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
             let export = BackupExport {
                 no_shutdown: noshutdown,
                 shutdown_timeout_s: timeout.seconds,
+                force_stop,
                 incremental,
                 keep,
                 schedule,

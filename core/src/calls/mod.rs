@@ -272,6 +272,9 @@ pub struct Output {
     /// This node's part of a migration's pause: the source's until the guest has left, and the target's from then on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused_ms: Option<u64>,
+    /// Whether the guest of a stop was shut down by its own system. `None` if there was no guest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_clean_stop: Option<bool>,
     /// The snapshot or export for which the guest's file systems were frozen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub frozen_for: Option<Uuid>,
@@ -297,6 +300,11 @@ pub struct Output {
     // Missing in answers that release 5759b74 journaled.
     #[serde(default)]
     pub warnings: Vec<String>,
+}
+
+/// Returns [`Output::is_clean_stop`] of the last guest that a job has stopped.
+pub(crate) fn is_clean_stop(outputs: &[Output]) -> Option<bool> {
+    outputs.iter().rev().find_map(|output| output.is_clean_stop)
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

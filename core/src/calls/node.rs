@@ -7,11 +7,12 @@ use uuid::Uuid;
 
 use super::{
     Description, GanetiCall, GuestEffect, HotplugChange, MigrationCall, MirrorCall, OsContext, Output, Sync,
-    VolumeCall,
+    VolumeCall, is_clean_stop,
 };
 use crate::{
     calls::BackupCall,
     devices::PoolName,
+    model::backup::manifest,
     names::{InstanceName, OsName},
     os_image::OsImage,
     params::{OsParams, Overrides},
@@ -95,6 +96,9 @@ pub enum NodeCall {
         name: InstanceName,
         /// Limit of a clean shutdown in milliseconds, then it is forced.
         timeout_ms: u64,
+        /// Fails at that limit instead, and leaves the guest running.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        never_forces: bool,
     },
     /// Makes a guest go through its firmware again; one that is down is not started.
     GuestReboot {
@@ -316,6 +320,12 @@ impl NodeCall {
             NodeCall::Migration(MigrationCall::Send { instance, port: at, multifd, .. }) => {
                 (*at, *multifd) = (port(instance), outputs.iter().any(|output| output.multifd));
             }
+            NodeCall::ExportPublish { manifest, .. }
+            | NodeCall::Backup(BackupCall::Publish { manifest, .. }) => {
+                if is_clean_stop(outputs) == Some(true) {
+                    *manifest = manifest::with_shutdown(manifest);
+                }
+            }
             NodeCall::Backup(BackupCall::Capture { since, .. }) => {
                 *since = since.filter(|_| outputs.iter().any(|output| output.continues_chain));
             }
@@ -345,7 +355,6 @@ impl NodeCall {
             | NodeCall::ImageRemove { .. }
             | NodeCall::DiskResize { .. }
             | NodeCall::ExportStage { .. }
-            | NodeCall::ExportPublish { .. }
             | NodeCall::ExportRemove { .. }
             | NodeCall::ExportCheck { .. }
             | NodeCall::DisksSnapshot { .. }

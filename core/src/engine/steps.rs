@@ -163,8 +163,12 @@ impl Engine {
     }
 
     /// The job goes on to the next step, unless a cancel was asked for.
-    fn step_done(&mut self, id: u64, output: calls::Output, now: Now) {
+    fn step_done(&mut self, id: u64, mut output: calls::Output, now: Now) {
         let job = self.job_mut(id);
+        // A master of the previous release would refuse the job's record.
+        if !job.submission.context.has_current_level {
+            output.is_clean_stop = None;
+        }
         let is_canceling = job.canceling;
         let (prepared, Stage::Step { index, outputs }) = job.work_mut() else {
             unreachable!("job {id} ends a step at another stage")

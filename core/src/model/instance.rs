@@ -202,6 +202,9 @@ pub struct Instance {
     pub cloud_init: Option<Box<CloudInit>>,
     /// The admin state: whether its guest should run.
     pub up: bool,
+    /// Whether it is down after a forced stop or a crash, so that its disks are as after a power cut.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub had_unclean_stop: bool,
     /// Whether it is down and may not be started (`gnt-instance modify --offline`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub offline: bool,
@@ -234,6 +237,20 @@ pub struct Instance {
 }
 
 impl Instance {
+    /// Whether its disks have every write of its guest, which is down.
+    pub fn is_shut_down(&self) -> bool {
+        !self.up && !self.had_unclean_stop
+    }
+
+    /// Records how a job has stopped its guest, if it has found one and leaves the instance down.
+    pub(crate) fn record_stop(&mut self, is_clean: Option<bool>) {
+        if let Some(is_clean) = is_clean
+            && !self.up
+        {
+            self.had_unclean_stop = !is_clean;
+        }
+    }
+
     /// Iterates over the replicas of all disks.
     pub fn replicas(&self) -> impl Iterator<Item = &Mirror> {
         self.disks.iter().flat_map(|disk| &disk.mirrors)

@@ -207,6 +207,7 @@ fn instance(
         cloud_init: Default::default(),
         os_is_image: false,
         disks_active: false,
+        had_unclean_stop: false,
         standby: None,
         snapshots: Vec::new(),
         project: Default::default(),

@@ -122,6 +122,11 @@ pub enum HypervisorError {
     /// A point-in-time copy of the guest's disks has failed.
     #[error("cannot copy the disks of guest {instance}: {why}")]
     Snapshot { instance: Uuid, why: String },
+    #[error(
+        "the guest did not shut down within {seconds} s, and was not forced off: specify --noshutdown, a longer \
+         --shutdown-timeout or --force-stop"
+    )]
+    NotShutDown { seconds: u64 },
     /// The guest's process outlives being killed.
     #[error("the process of guest {instance} still exists {seconds} s after it was killed")]
     SurvivedKill {

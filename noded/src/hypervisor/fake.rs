@@ -26,8 +26,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    Consoles, DiskMoves, GuestAgents, GuestReport, HotplugError, Hypervisor, HypervisorError, HypervisorKind,
-    LiveMigration, Logs, Mirrors, MoveEnd, RunState, Screens, StartRequest,
+    Consoles, DiskMoves, GuestAgents, GuestEnd, GuestReport, HotplugError, Hypervisor, HypervisorError,
+    HypervisorKind, LiveMigration, Logs, Mirrors, MoveEnd, RunState, Screens, StartRequest, Stopped,
     hotplug_rules::{Action, disk_label, nic_label},
 };
 use crate::{
@@ -63,6 +63,13 @@ struct GuestFile {
 }
 
 impl GuestFile {
+    /// Waits as long as a shutdown takes, and returns whether that was within the limit.
+    fn shuts_down(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<bool, HypervisorError> {
+        let needed = Duration::from_millis(self.shutdown_ms);
+        cancel.wait(needed.min(limit)).map_err(|_| HypervisorError::Cancelled(instance))?;
+        Ok(needed < limit)
+    }
+
     fn into_report(self, instance: Uuid) -> GuestReport {
         let state = match self.state {
             FileState::Running => RunState::Running,
@@ -322,22 +329,37 @@ impl Hypervisor for Fake {
         self.forget(instance)
     }
 
-    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Vec<String>, HypervisorError> {
-        // One whose file can't be read is stopped as well as one can.
-        if let Ok(Some(GuestFile { state: FileState::Running, shutdown_ms, .. })) =
-            self.read(&self.path(instance))
-        {
-            let needed = Duration::from_millis(shutdown_ms).min(limit);
-            cancel.wait(needed).map_err(|_| HypervisorError::Cancelled(instance))?;
-        }
-        self.forget(instance).map(|()| Vec::new())
+    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Stopped, HypervisorError> {
+        let end = match self.read(&self.path(instance)) {
+            Ok(None) => GuestEnd::Absent,
+            Ok(Some(kept)) => match kept.state {
+                FileState::Running if kept.shuts_down(instance, limit, cancel)? => GuestEnd::ShutDown,
+                FileState::Running | FileState::Paused => GuestEnd::Forced,
+                FileState::ShutDown => GuestEnd::ShutDown,
+                FileState::Crashed => GuestEnd::Crashed,
+                FileState::Stopped | FileState::HostShutdown => GuestEnd::Absent,
+            },
+            // One whose file can't be read is stopped as well as one can.
+            Err(_) => GuestEnd::Forced,
+        };
+        self.forget(instance).map(|()| Stopped { end, warnings: Vec::new() })
     }
 
-    fn reboot(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
+    fn shut_down(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
+        let Some(kept) = self.read_up(instance)? else { return Ok(()) };
+        if kept.state == FileState::Paused || !kept.shuts_down(instance, limit, cancel)? {
+            return Err(HypervisorError::NotShutDown { seconds: limit.as_secs() });
+        }
+        self.write(instance, &GuestFile { state: FileState::ShutDown, ..kept })
+    }
+
+    fn reboot(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<bool, HypervisorError> {
         let kept = self.read_up(instance)?.ok_or(HypervisorError::NotRunning(instance))?;
-        let needed = Duration::from_millis(kept.shutdown_ms).min(limit);
-        cancel.wait(needed).map_err(|_| HypervisorError::Cancelled(instance))?;
-        if kept.state == FileState::Paused { self.resume(instance, cancel) } else { Ok(()) }
+        let has_shut_down = kept.shuts_down(instance, limit, cancel)?;
+        if kept.state == FileState::Paused {
+            self.resume(instance, cancel)?;
+        }
+        Ok(has_shut_down)
     }
 
     fn states(&self) -> Result<Vec<GuestReport>, HypervisorError> {

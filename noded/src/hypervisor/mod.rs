@@ -118,6 +118,26 @@ impl GuestReport {
     }
 }
 
+/// The way in which a guest that was stopped has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GuestEnd {
+    /// There was none, or it did not execute on this node, like the leftover of a migration.
+    Absent,
+    /// Its own system shut it down, during the stop or before.
+    ShutDown,
+    Forced,
+    /// It had crashed before the stop.
+    Crashed,
+}
+
+/// The result of [`Hypervisor::stop`].
+#[derive(Debug)]
+pub struct Stopped {
+    pub end: GuestEnd,
+    /// The log of a guest that failed to receive a migration, and the loss of unwritten data if an I/O error had paused it.
+    pub warnings: Vec<String>,
+}
+
 /// A backend that starts and stops guests. Calls block; several may come at once, but never two for one guest. One that
 /// waits for a guest gives up as soon as it is cancelled, and leaves the guest in whatever state it is.
 pub trait Hypervisor: Send + Sync {
@@ -149,10 +169,11 @@ pub trait Hypervisor: Send + Sync {
 
     /// Stops a guest within the limit, by force where it does not follow; one that is down or unknown is fine.
     /// On failure it may be in either state; the call may be repeated.
-    ///
-    /// Returns warnings for the call's output: the log of a guest that failed to receive a migration, and the loss of
-    /// unwritten data if the guest was paused by an I/O error.
-    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Vec<String>, HypervisorError>;
+    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Stopped, HypervisorError>;
+
+    /// Requests a shutdown, and waits until the guest is down; one that is down or unknown is fine. It never uses force, and
+    /// leaves it to [`Hypervisor::stop`] to forget the guest.
+    fn shut_down(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError>;
 
     /// Shuts a guest down as [`Hypervisor::stop`] does, because the host is going down, and reports it as
     /// [`RunState::HostShutdown`] until it is started or stopped. One that is down is left as it is.
@@ -177,7 +198,9 @@ pub trait Hypervisor: Send + Sync {
     /// Makes a guest that is up start anew within its machine: after a clean shutdown where there is time for one, by
     /// force at the limit. A repeated call makes it start anew once more. A guest that stays paused by an I/O error
     /// is not reset. After any other failure it may be in any state.
-    fn reboot(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError>;
+    ///
+    /// Returns whether it shut down within the limit.
+    fn reboot(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<bool, HypervisorError>;
 
     /// All guests known here, by uuid. Called often; must not wait for a guest.
     fn states(&self) -> Result<Vec<GuestReport>, HypervisorError>;

@@ -37,7 +37,12 @@ fn guest_stop() -> Call {
 }
 
 fn guest_stop_within(timeout_ms: u64) -> Call {
-    Call::GuestStop(GuestStop { instance_uuid: uuid(1), timeout_ms, name: "web1".to_owned() })
+    Call::GuestStop(GuestStop {
+        instance_uuid: uuid(1),
+        timeout_ms,
+        name: "web1".to_owned(),
+        never_forces: false,
+    })
 }
 
 /// Ends job 1; how many runs there were.

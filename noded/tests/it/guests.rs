@@ -1,6 +1,6 @@
 //! Real guests: how they start, end, start anew, and outlive the daemon.
 
-use muster_proto::v1::{DiskCreate, EndJobRequest, Guest, RunState, node_call::Call};
+use muster_proto::v1::{DiskCreate, EndJobRequest, Guest, GuestStop, RunState, node_call::Call};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{
@@ -25,6 +25,15 @@ fn idle() -> Call {
     start(guest("none"))
 }
 
+fn clean_stop(timeout_ms: u64) -> Call {
+    Call::GuestStop(GuestStop {
+        instance_uuid: uuid(1),
+        timeout_ms,
+        name: "web1".to_owned(),
+        never_forces: true,
+    })
+}
+
 fn kill(pid: i32) {
     kill_process(Pid::from_raw(pid).expect("a process has a number"), Signal::KILL)
         .expect("a signal can be sent");
@@ -46,13 +55,17 @@ async fn a_guest_that_does_not_follow_is_left_or_forced() {
         assert!(failed.starts_with("canceled at the request of the master"), "{failed}");
         bench.is(RunState::Running).await;
     }
-    for limit_ms in [0, 200] {
-        bench.call(reboot(limit_ms)).await.unwrap();
+    let refused = bench.call(clean_stop(200)).await.unwrap_err();
+    assert!(refused.contains("was not forced off"), "{refused}");
+    for (limit_ms, warnings) in [(0, ""), (200, "web1 did not shut down, and was reset")] {
+        assert_eq!(bench.output(reboot(limit_ms)).await.unwrap().warnings.concat(), warnings);
         bench.is(RunState::Running).await;
         assert_eq!(bench.processes(), [pid]);
     }
     assert!(!bench.folder().join("rebooting").exists(), "its next shutdown is one");
-    bench.call(stop(200)).await.unwrap();
+    let stopped = bench.output(stop(200)).await.unwrap();
+    assert_eq!(stopped.warnings, ["web1 did not shut down, and was forced off"]);
+    assert_eq!(stopped.is_clean_stop, Some(false));
     bench.nothing_is_left().await;
     let refused = bench.call(reboot(0)).await.unwrap_err();
     assert!(refused.contains("is not running"), "{refused}");
@@ -129,6 +142,28 @@ mod labs {
 
 mod long {
     use super::*;
+
+    #[tokio::test]
+    async fn a_guest_that_shuts_down_after_its_stop_has_failed_boots_again() {
+        let bench = Bench::start().await;
+        bench.call(disk_create()).await.unwrap();
+        bench.call(start(guest("small"))).await.unwrap();
+        bench.booted(1).await;
+        // That process waits for the power button.
+        let mut console = bench.console().await.unwrap();
+        console.enter("killall -STOP dd; echo $((6*7))");
+        console.says("42").await;
+        let refused = bench.call(clean_stop(1000)).await.unwrap_err();
+        assert!(refused.contains("was not forced off"), "{refused}");
+        // The undo of the stop.
+        bench.call(start(guest("small"))).await.unwrap();
+        console.enter("killall -CONT dd");
+        bench.booted(2).await;
+
+        let stopped = bench.output(clean_stop(120_000)).await.unwrap();
+        assert_eq!((stopped.is_clean_stop, stopped.warnings), (Some(true), Vec::new()));
+        bench.nothing_is_left().await;
+    }
 
     #[tokio::test]
     async fn a_guest_boots_outlives_the_daemon_starts_anew_and_shuts_down() {

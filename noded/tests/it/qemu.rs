@@ -278,7 +278,12 @@ pub(crate) fn start(guest: Guest) -> Call {
 }
 
 pub(crate) fn stop(timeout_ms: u64) -> Call {
-    Call::GuestStop(GuestStop { instance_uuid: uuid(1), timeout_ms, name: "web1".to_owned() })
+    Call::GuestStop(GuestStop {
+        instance_uuid: uuid(1),
+        timeout_ms,
+        name: "web1".to_owned(),
+        never_forces: false,
+    })
 }
 
 pub(crate) fn reboot(timeout_ms: u64) -> Call {

@@ -157,6 +157,7 @@ impl Message for BackupExport {
             node,
             no_shutdown,
             shutdown_timeout_s,
+            force_stop,
             incremental,
             keep,
             schedule,
@@ -167,6 +168,7 @@ impl Message for BackupExport {
         Ok(BackupExport {
             no_shutdown,
             shutdown_timeout_s,
+            force_stop,
             incremental,
             keep,
             schedule,
@@ -176,13 +178,14 @@ impl Message for BackupExport {
     }
 
     fn write(self) -> Self::Wire {
-        let BackupExport { no_shutdown, shutdown_timeout_s, incremental, keep, .. } = self;
+        let BackupExport { no_shutdown, shutdown_timeout_s, force_stop, incremental, keep, .. } = self;
         let (instance, node, schedule) = (self.instance.write(), self.node.write(), self.schedule.write());
         v1::BackupExport {
             instance,
             node,
             no_shutdown,
             shutdown_timeout_s,
+            force_stop,
             incremental,
             keep,
             schedule,

@@ -64,7 +64,7 @@ variants! {
     Hotplug(Hotplug) { instance = instance_uuid, name, change }
     GuestStart(GuestStart) { guest, force, paused, lock_wait_ms }
     GuestResume(GuestResume) { instance = instance_uuid, name }
-    GuestStop(GuestStop) { instance = instance_uuid, name, timeout_ms }
+    GuestStop(GuestStop) { instance = instance_uuid, name, timeout_ms, never_forces }
     GuestReboot(GuestReboot) { instance = instance_uuid, name, timeout_ms }
     OsCreate(OsCreate) { guest, reinstall, context }
     OsRename(OsRename) { guest, old_name, context }
@@ -150,6 +150,7 @@ impl From<Output> for v1::Output {
             stored_bytes: output.stored_bytes,
             migration_offer: output.migration_offer.map(|offer| (*offer).write()),
             multifd: output.multifd,
+            is_clean_stop: output.is_clean_stop,
             paused_ms: output.paused_ms,
             captured: output.captured.map(|content| (*content).into()),
         }
@@ -196,6 +197,7 @@ impl TryFrom<v1::Output> for Output {
                 .map(|it| Field::read("migration_offer", it).map(Box::new))
                 .transpose()?,
             multifd: wire.multifd,
+            is_clean_stop: wire.is_clean_stop,
             paused_ms: wire.paused_ms,
             warnings: wire.warnings.iter().take(WARNINGS_MAX).map(cut).collect(),
             ..Output::default()

@@ -1,5 +1,6 @@
 //! Snapshots, backup generations and schedules. `noded/src/backup/tests.rs` tests the files, and `pool_contract` each pool.
 
+pub(crate) mod forced_stops;
 mod freezing;
 mod ganeti;
 mod generations;

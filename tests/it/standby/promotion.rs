@@ -75,6 +75,23 @@ mod long {
     use super::*;
 
     #[test]
+    fn a_planned_move_is_refused_after_a_forced_stop() {
+        let Some(sites) = Sites::new(1, 1) else { return };
+        let (first, second) = (&sites.first, &sites.second);
+        first.ok("instance start web1");
+        crate::backups::forced_stops::ignore_power_button(first, "web1");
+        first.ok("instance shutdown --timeout 1 web1");
+        sites.upload();
+        let promote = "backup promote --planned --source-is-stopped web1";
+        second.gnt(promote).exits(1).says(&["after a forced stop"]);
+
+        first.ok("instance start web1");
+        first.ok("instance shutdown web1");
+        sites.upload();
+        second.ok(promote);
+    }
+
+    #[test]
     fn a_planned_move_and_the_way_back_lose_no_write() {
         let Some(sites) = Sites::new(1, 2) else { return };
         let (first, second) = (&sites.first, &sites.second);

@@ -39,6 +39,9 @@ pub struct BackupExport {
     /// Limit of a clean shutdown in seconds; 0 forces at once; default 120.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown_timeout_s: Option<u32>,
+    /// Forces the guest off at that limit. Otherwise the job fails.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force_stop: bool,
     /// Adds a generation with only the changes since the last one, while the guest runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub incremental: bool,
@@ -85,6 +88,7 @@ impl BackupExport {
             node,
             no_shutdown: false,
             shutdown_timeout_s: None,
+            force_stop: false,
             incremental: false,
             keep: None,
             schedule: None,
@@ -113,12 +117,13 @@ impl BackupExport {
             return read(plan);
         }
         plan = plan_parts::plan_elsewhere(plan, given, instance);
-        plan = plan_parts::plan_stop(
-            plan,
-            given.cluster,
-            instance,
-            plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s),
-        );
+        let timeout_ms = plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s);
+        let may_force = self.force_stop || timeout_ms == 0 || !given.context.has_current_level;
+        plan = if may_force {
+            plan_parts::plan_stop(plan, given.cluster, instance, timeout_ms)
+        } else {
+            plan_parts::plan_clean_stop(plan, given.cluster, instance, timeout_ms)
+        };
         // The start is the stop's undo too, so there is nothing of its own to undo.
         let how = StartOptions { force: false, undone: false, once: None };
         plan = mirroring::plan_start(read(plan), given.cluster, Some(instance), instance, how);
@@ -185,6 +190,7 @@ impl Operation for BackupExport {
             "node",
             "no_shutdown",
             "shutdown_timeout_s",
+            "force_stop",
             "incremental",
             "keep",
             "remote",
@@ -259,7 +265,9 @@ impl Operation for BackupExport {
             os: instance.os.clone(),
             created_ms: given.context.now_ms,
             sequence: Some(next_sequence(given.cluster, instance, given.context.now_ms)),
-            did_shutdown: !instance.up || self.stops(instance),
+            // Only the answer of its own stop can show that the guest has shut down.
+            did_shutdown: instance.is_shut_down()
+                || (self.stops(instance) && !given.context.has_current_level),
             nics: Some(exported_nics(given.cluster, instance)),
             tags: instance.tags.clone(),
             os_is_image: instance.os_is_image,
@@ -270,17 +278,16 @@ impl Operation for BackupExport {
     }
 
     fn hooks(&self, given: CheckInput<'_>, checked: &Checked) -> Hooks {
+        let is_down = !checked.instance.up || self.stops(&checked.instance);
         match given.cluster.hooks.version {
             HooksVersion::V1 => Hooks::instance(given, &checked.instance).with(
-                Env::new()
-                    .set("EXPORT_NODE", self.node.as_str())
-                    .boolean("EXPORT_DO_SHUTDOWN", checked.export.did_shutdown),
+                Env::new().set("EXPORT_NODE", self.node.as_str()).boolean("EXPORT_DO_SHUTDOWN", is_down),
             ),
             HooksVersion::V2 => {
                 let own = Env::new()
                     .set("EXPORT_MODE", "local")
                     .set("EXPORT_NODE", self.node.as_str())
-                    .boolean("EXPORT_DO_SHUTDOWN", checked.export.did_shutdown)
+                    .boolean("EXPORT_DO_SHUTDOWN", is_down)
                     .boolean("REMOVE_INSTANCE", false)
                     .set(
                         "SHUTDOWN_TIMEOUT",

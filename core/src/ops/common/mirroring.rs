@@ -280,7 +280,7 @@ fn switches_volumes(cluster: &Cluster, after: &Instance) -> bool {
 
 /// The instance once its guest was started by [`plan_start`].
 pub(crate) fn started(cluster: &Cluster, before: Option<&Instance>, after: &Instance) -> Instance {
-    let started = Instance { up: true, disks_active: false, ..after.clone() };
+    let started = Instance { up: true, had_unclean_stop: false, disks_active: false, ..after.clone() };
     if cluster.copies_follow(after) { left_behind(cluster, before, &started) } else { started }
 }
 

@@ -119,7 +119,10 @@ pub(crate) fn hotplug(instance: &Instance, change: HotplugChange) -> Call {
 /// Stops an instance's guest on its primary.
 pub(crate) fn guest_stop(instance: &Instance, timeout_ms: u64) -> Call {
     let (uuid, name) = (instance.uuid, instance.name.clone());
-    Call::Node(instance.primary.clone(), NodeCall::GuestStop { instance: uuid, name, timeout_ms })
+    Call::Node(
+        instance.primary.clone(),
+        NodeCall::GuestStop { instance: uuid, name, timeout_ms, never_forces: false },
+    )
 }
 
 /// Sees to it that the guest runs nowhere else before it is started: an undo that failed may have left it running.
@@ -134,14 +137,25 @@ pub(crate) fn plan_elsewhere(plan: Plan, given: CheckInput<'_>, instance: &Insta
 }
 
 /// Makes sure that no guest runs, and starts it again on the way back where one is wanted.
-pub(crate) fn plan_stop(plan: Plan, cluster: &Cluster, instance: &Instance, timeout_ms: u64) -> Plan {
+pub(crate) fn plan_stop(mut plan: Plan, cluster: &Cluster, instance: &Instance, timeout_ms: u64) -> Plan {
     let stop = guest_stop(instance, timeout_ms);
+    // At any other limit, the node warns if it has to force the guest off.
+    if instance.up && timeout_ms == 0 {
+        plan.notes.push(format!("{} is forced off, because the shutdown timeout is 0", instance.name));
+    }
     if instance.up {
         plan.step(stop, guest_start(cluster, instance, false))
     } else {
         // Stopping what is down is fine; a guest that nobody wants up is not started again.
         plan.harmless(stop)
     }
+}
+
+/// Like [`plan_stop`] for an instance that is up, but the step fails instead of forcing the guest off.
+pub(crate) fn plan_clean_stop(plan: Plan, cluster: &Cluster, instance: &Instance, timeout_ms: u64) -> Plan {
+    let (uuid, name) = (instance.uuid, instance.name.clone());
+    let stop = NodeCall::GuestStop { instance: uuid, name, timeout_ms, never_forces: true };
+    plan.step(Call::Node(instance.primary.clone(), stop), guest_start(cluster, instance, false))
 }
 
 /// Copies an image from a node to a node.

@@ -42,6 +42,7 @@ pub(super) fn instance(
         up: false,
         offline: source.state == AdminState::Offline,
         disks_active: false,
+        had_unclean_stop: false,
         standby: None,
         created_ms: source.created_ms.min(given.context.now_ms),
         modified_ms: given.context.now_ms,

@@ -180,6 +180,7 @@ fn bare_instance(
         notes: op.notes.clone(),
         generation: 0,
         disks_active: false,
+        had_unclean_stop: false,
         standby: None,
         snapshots: Vec::new(),
         project: op.project_in(given.cluster)?.uuid,

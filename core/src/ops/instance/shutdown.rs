@@ -98,7 +98,9 @@ impl Operation for InstanceShutdown {
 
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { instance, primary, storage_fence } = checked;
-        let after = Instance { up: false, ..instance.clone() };
+        // Only the answer of the stop can show that it was clean.
+        let had_unclean_stop = given.context.has_current_level && !instance.is_shut_down();
+        let after = Instance { up: false, had_unclean_stop, ..instance.clone() };
         let gone = |plan: Plan| {
             let plan = storage_fence.iter().cloned().fold(plan, Plan::harmless);
             offline_primary::plan_gone(plan, given, instance, after.clone())

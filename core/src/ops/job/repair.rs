@@ -237,7 +237,10 @@ impl Operation for JobRepair {
             examples::cluster().nodes.keys().find(|node| **node != here).cloned().expect("it has nodes");
         let stop = |node: &NodeName| {
             let (instance, name) = (instance.uuid, instance.name.clone());
-            Call::Node(node.clone(), NodeCall::GuestStop { instance, name, timeout_ms: 1000 })
+            Call::Node(
+                node.clone(),
+                NodeCall::GuestStop { instance, name, timeout_ms: 1000, never_forces: false },
+            )
         };
         let remove = |disk| Call::Node(here.clone(), NodeCall::DiskRemove { disk });
         let gone = Call::Node(

@@ -102,7 +102,7 @@ impl Operation for SnapshotCreate {
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
             name,
             created_ms: given.context.now_ms,
-            consistency: if instance.up { Consistency::Crash } else { Consistency::Stopped },
+            consistency: if instance.is_shut_down() { Consistency::Stopped } else { Consistency::Crash },
             node: instance.primary.clone(),
             disks: disks.collect(),
             nics: instance

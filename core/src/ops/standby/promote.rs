@@ -80,8 +80,8 @@ impl Operation for InstancePromote {
         require_confirmation(self.source_is_stopped)?;
         if self.planned && !held.did_shutdown {
             return Err(Refusal::wrong_state(format!(
-                "generation {} was made while its guest ran, so a planned move would lose writes: shut the source down, \
-                 and upload another backup",
+                "generation {} was made while its guest ran or after a forced stop, so a planned move would lose writes: \
+                 shut the source down cleanly, and upload another backup",
                 held.generation
             )));
         }
@@ -102,8 +102,9 @@ impl Operation for InstancePromote {
         let mut plan = Plan::new();
         plan.notes.push(format!("{} has {}", before.name, held.describe(given.context.now_ms)));
         if !held.did_shutdown {
-            plan.warnings
-                .push("its source was running during that backup, and later writes are lost".to_owned());
+            plan.warnings.push(
+                "its source had not shut down before that backup, and later writes are lost".to_owned(),
+            );
         }
         plan.warnings.extend(
             guest::check(given.cluster, &after).err().map(|why| format!("it cannot start like this: {why}")),

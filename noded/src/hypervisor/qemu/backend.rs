@@ -44,8 +44,9 @@ use crate::{
     cancel::Cancel,
     disk_data::pattern::Block,
     hypervisor::{
-        Captures, Consoles, DiskMoves, GuestAgents, GuestReport, Hypervisor, HypervisorError, HypervisorKind,
-        HypervisorPaths, LiveMigration, Logs, MirrorReport, Mirrors, RunState, Screens, StartRequest,
+        Captures, Consoles, DiskMoves, GuestAgents, GuestEnd, GuestReport, Hypervisor, HypervisorError,
+        HypervisorKind, HypervisorPaths, LiveMigration, Logs, MirrorReport, Mirrors, RunState, Screens,
+        StartRequest, Stopped,
     },
     storage::{DiskStores, file_uuid, names},
 };
@@ -205,9 +206,11 @@ impl Hypervisor for Qemu {
         self.guests.forget(instance)
     }
 
-    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Vec<String>, HypervisorError> {
-        let Some(guest) = self.guests.get(instance) else { return Ok(Vec::new()) };
-        let unwritten = self.guests.runtime.block_on(async {
+    fn stop(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<Stopped, HypervisorError> {
+        let Some(guest) = self.guests.get(instance) else {
+            return Ok(Stopped { end: GuestEnd::Absent, warnings: Vec::new() });
+        };
+        let (end, unwritten) = self.guests.runtime.block_on(async {
             tokio::select! {
                 stopped = shutdown::power_off(&guest, limit) => stopped,
                 () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
@@ -218,7 +221,16 @@ impl Hypervisor for Qemu {
         };
         let warnings = migration::receiver_output(&guest).into_iter().chain(unwritten.map(lost)).collect();
         self.guests.forget(instance)?;
-        Ok(warnings)
+        Ok(Stopped { end, warnings })
+    }
+
+    fn shut_down(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
+        self.guests.if_up(instance, async |guest| {
+            tokio::select! {
+                ended = shutdown::without_force(guest, limit) => ended,
+                () = cancel.told() => Err(HypervisorError::Cancelled(instance)),
+            }
+        })
     }
 
     fn stop_for_host(&self, instance: Uuid, limit: Duration) -> Result<bool, HypervisorError> {
@@ -245,7 +257,7 @@ impl Hypervisor for Qemu {
         self.guests.if_up(instance, async |guest| disks::close_volume(guest, volume).await)
     }
 
-    fn reboot(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
+    fn reboot(&self, instance: Uuid, limit: Duration, cancel: &Cancel) -> Result<bool, HypervisorError> {
         let guest = self.guests.require_up(instance)?;
         self.guests.runtime.block_on(reboot::reboot(&guest, limit, cancel))
     }

@@ -138,6 +138,7 @@ pub(super) fn export(name: &str, params: &mut Params) -> Result<Operation, Refus
     params.only_flag("zero_free_space", false, "free space cannot be zeroed")?;
     params.alias("destination", "target_node");
     Ok(Operation::BackupExport(BackupExport {
+        force_stop: false,
         incremental: false,
         keep: None,
         schedule: None,

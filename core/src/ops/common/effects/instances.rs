@@ -198,6 +198,7 @@ pub(super) fn differences(
         name: _,
         primary: _,
         up: _,
+        had_unclean_stop: _,
         snapshots: _,
         created_ms: _,
         modified_ms: _,

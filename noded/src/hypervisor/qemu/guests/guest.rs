@@ -9,7 +9,10 @@ use std::{
 
 use muster_core::spec::GuestSpec;
 use muster_host::{error_chain, lock};
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 use uuid::Uuid;
 
 use super::agent::AgentClient;
@@ -85,6 +88,8 @@ pub(crate) struct Guest {
     connection: watch::Sender<Option<Arc<Qmp>>>,
     /// How often it started anew.
     restarts: watch::Sender<u64>,
+    /// See [`Guest::reboot_within`].
+    reboots_until: Mutex<Option<Instant>>,
     pub(crate) mirrors: GuestMirrors,
     /// Set before its mirrors are ended for its exit: see [`crate::hypervisor::Hypervisors::has_halted`].
     pub(crate) has_halted: AtomicBool,
@@ -129,6 +134,7 @@ impl Guest {
             state: watch::Sender::new(state),
             connection: watch::Sender::new(None),
             restarts: watch::Sender::new(0),
+            reboots_until: Mutex::default(),
             mirrors,
             has_halted: AtomicBool::new(false),
             changed,
@@ -225,7 +231,13 @@ impl Guest {
         fs::write(&self.files.rebooting, b"")
     }
 
+    /// The guest is to start anew once, if it shuts down within this time and this daemon still runs.
+    pub(crate) fn reboot_within(&self, limit: Duration) {
+        *lock(&self.reboots_until) = Some(Instant::now() + limit);
+    }
+
     pub(crate) fn end_reboot(&self) {
+        *lock(&self.reboots_until) = None;
         if let Err(error) = fs::remove_file(&self.files.rebooting)
             && error.kind() != io::ErrorKind::NotFound
         {
@@ -237,7 +249,7 @@ impl Guest {
     }
 
     pub(crate) fn is_rebooting(&self) -> bool {
-        self.files.rebooting.exists()
+        self.files.rebooting.exists() || lock(&self.reboots_until).is_some_and(|until| Instant::now() < until)
     }
 
     /// Counts how often the guest started anew from now on.
@@ -246,6 +258,7 @@ impl Guest {
     }
 
     pub(crate) fn count_restart(&self) {
+        *lock(&self.reboots_until) = None;
         self.restarts.send_modify(|restarts| *restarts += 1);
     }
 

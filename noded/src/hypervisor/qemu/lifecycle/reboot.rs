@@ -39,7 +39,7 @@ const FIRMWARE_QUIET: Duration = Duration::from_secs(5);
 /// Bounds that wait for a guest that keeps resetting.
 const FIRMWARE_LIMIT: Duration = Duration::from_secs(20);
 
-fn exits_on_reboot(guest: &Guest) -> bool {
+pub(super) fn exits_on_reboot(guest: &Guest) -> bool {
     guest.spec().is_some_and(|spec| spec.hv.reboot_behavior == RebootBehavior::Exit)
 }
 
@@ -55,8 +55,8 @@ pub(crate) async fn restore_action(guest: &Guest, client: &Qmp) -> Result<(), Qm
     Ok(())
 }
 
-/// Reboots a guest: after a clean shutdown if that completes within the limit, else by a reset.
-pub(crate) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> Result<(), HypervisorError> {
+/// Reboots a guest: after a clean shutdown if that completes within the limit, else by a reset. Returns whether it was clean.
+pub(crate) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> Result<bool, HypervisorError> {
     let instance = guest.instance;
     let client = tokio::select! {
         client = guest.control() => client?,
@@ -67,9 +67,9 @@ pub(crate) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> R
             return restart(guest, &client, limit).await;
         }
         ask(guest, &client, set_action(RebootBehavior::Reboot)).await?;
-        restart(guest, &client, limit).await?;
+        let was_clean = restart(guest, &client, limit).await?;
         let _keeps_resetting = timeout(FIRMWARE_LIMIT, firmware_resets(client.events())).await;
-        Ok(())
+        Ok(was_clean)
     };
     let rebooted = tokio::select! {
         rebooted = rebooting => rebooted,
@@ -77,10 +77,12 @@ pub(crate) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> R
     };
     guest.end_reboot();
     let restored = restore_action(guest, &client).await;
-    rebooted.and(restored.map_err(|error| HypervisorError::Control { instance, words: error.to_string() }))
+    let was_clean = rebooted?;
+    restored.map_err(|error| HypervisorError::Control { instance, words: error.to_string() })?;
+    Ok(was_clean)
 }
 
-async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), HypervisorError> {
+async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<bool, HypervisorError> {
     // After a reset, QEMU would no longer tell that the guest has left.
     migration_state::leave(guest, client, status(guest, client).await?).await?;
     io_retry::retry(guest, client).await?;
@@ -88,7 +90,7 @@ async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), Hyp
         guest.begin_reboot().map_err(|source| file_error("write", &guest.files.rebooting, source))?;
         let mut restarts = guest.restarts();
         tokio::select! {
-            _ = restarts.changed() => return Ok(()),
+            _ = restarts.changed() => return Ok(true),
             () = guest.ended() => return Err(HypervisorError::NotRunning(guest.instance)),
             never = shutdown::request(guest, limit) => match never {},
             error = io_retry::stays_paused(guest) => return Err(error),
@@ -101,7 +103,8 @@ async fn restart(guest: &Guest, client: &Qmp, limit: Duration) -> Result<(), Hyp
     }
     ask(guest, client, command::system_reset()).await?;
     // Also resumes a guest that was paused.
-    guest.run_state.resume(client).await
+    guest.run_state.resume(client).await?;
+    Ok(false)
 }
 
 /// Waits until the firmware has stopped resetting the machine.

@@ -1,21 +1,23 @@
 //! Stops a guest. A clean shutdown is requested through its agent if one answers, and with the ACPI power button. A guest
-//! that does not follow in time, or stays paused by an I/O error, is forced off.
+//! that does not follow in time, or stays paused by an I/O error, is forced off unless the call forbids that.
 
 use std::{convert::Infallible, sync::atomic::Ordering, time::Duration};
 
 use tokio::time::{sleep, timeout};
 
+use super::reboot;
 use crate::{
     hypervisor::{
-        HypervisorError, IoError,
+        GuestEnd, HypervisorError, IoError,
         qemu::{
             guests::{
                 Guests,
-                guest::{Guest, status},
+                guest::{Guest, State, status},
                 guest_agents::check_port,
                 io_retry,
             },
             mirror::carry_over,
+            state::record::Ended,
         },
     },
     qmp::{command, reply::VmStatus},
@@ -30,6 +32,8 @@ const REQUEST_AGAIN: Duration = Duration::from_secs(5);
 const AGENT_LIMIT: Duration = Duration::from_secs(5);
 /// How long QEMU may take to end once it was told to; then it is killed.
 const QUIT_LIMIT: Duration = Duration::from_secs(5);
+/// How long after a request that has timed out a shutdown still counts as its result. A later one is the guest's own.
+const LATE_SHUTDOWN_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// Between two looks whether a killed process is gone.
 const GONE_AGAIN: Duration = Duration::from_millis(20);
 
@@ -76,27 +80,56 @@ async fn try_to_shut_down(guest: &Guest, limit: Duration) {
     }
 }
 
-/// Shuts a guest down within the limit, or else forces it off. Returns the I/O error for which it was paused then.
-pub(crate) async fn power_off(guest: &Guest, limit: Duration) -> Result<Option<IoError>, HypervisorError> {
+/// Shuts a guest down within the limit, or else fails and leaves it running.
+pub(crate) async fn without_force(guest: &Guest, limit: Duration) -> Result<(), HypervisorError> {
     guest.end_reboot();
-    if !limit.is_zero() && can_follow(guest).await {
-        let _forced_where_late = timeout(limit, try_to_shut_down(guest, limit)).await;
+    tokio::select! {
+        () = guest.ended() => return Ok(()),
+        error = io_retry::stays_paused(guest) => return Err(error),
+        never = request(guest, limit) => match never {},
+        () = sleep(limit) => {}
     }
-    let mut unwritten = None;
-    if !guest.has_ended() {
-        tracing::info!(guest = %guest.instance, "a guest did not shut down; forcing it off");
-        let _not_clean_where_late = timeout(MIRRORS_LIMIT, end_mirrors_in_order(guest)).await;
-        unwritten = guest.io_errors.cause();
+    // The request cannot be taken back, and nothing else restarts a guest that has shut down. With
+    // `reboot_behavior=exit`, the reset would only shut it down again.
+    if !reboot::exits_on_reboot(guest) {
+        guest.reboot_within(LATE_SHUTDOWN_LIMIT);
     }
-    force(guest).await.map(|()| unwritten)
+    // It has just shut down, and QEMU is about to quit.
+    if guest.has_halted.load(Ordering::SeqCst)
+        && timeout(MIRRORS_LIMIT + QUIT_LIMIT, guest.ended()).await.is_ok()
+    {
+        return Ok(());
+    }
+    Err(HypervisorError::NotShutDown { seconds: limit.as_secs() })
 }
 
-/// Whether a guest can hear that it is to shut down: one that has not begun, or is gone to another host, can't.
-async fn can_follow(guest: &Guest) -> bool {
-    let asked = async { status(guest, &*guest.control().await?).await };
-    asked.await.is_ok_and(|status| {
-        !matches!(status, VmStatus::Prelaunch | VmStatus::Inmigrate | VmStatus::Postmigrate)
-    })
+/// Shuts a guest down within the limit, or else forces it off. Also returns the I/O error for which it was paused then.
+pub(crate) async fn power_off(
+    guest: &Guest,
+    limit: Duration,
+) -> Result<(GuestEnd, Option<IoError>), HypervisorError> {
+    guest.end_reboot();
+    let mut forced = GuestEnd::Forced;
+    if !limit.is_zero() {
+        match async { status(guest, &*guest.control().await?).await }.await {
+            // It has not begun or is gone to another host, so it cannot hear a request.
+            Ok(VmStatus::Prelaunch | VmStatus::Inmigrate | VmStatus::Postmigrate) => {
+                forced = GuestEnd::Absent
+            }
+            Ok(_) => drop(timeout(limit, try_to_shut_down(guest, limit)).await),
+            Err(_unresponsive) => {}
+        }
+    }
+    let ended = match guest.state() {
+        State::Ended(Ended::ShutDown) => (GuestEnd::ShutDown, None),
+        State::Ended(Ended::Crashed) => (GuestEnd::Crashed, None),
+        State::Unknown | State::Running | State::Paused => {
+            tracing::info!(guest = %guest.instance, "a guest did not shut down; forcing it off");
+            let _not_clean_where_late = timeout(MIRRORS_LIMIT, end_mirrors_in_order(guest)).await;
+            (forced, guest.io_errors.cause())
+        }
+    };
+    force(guest).await.map(|()| ended)
 }
 
 /// Pauses a guest that is about to be forced off and ends its mirrors, so that its replicas count as identical, and
