@@ -14842,6 +14842,9 @@ pub struct SiteRestore {
     pub take_over: bool,
     #[prost(message, optional, tag = "4")]
     pub placement: ::core::option::Option<PlacementOptions>,
+    /// Also starts the guests that have a disk which came back empty.
+    #[prost(bool, tag = "5")]
+    pub allow_empty_disks: bool,
 }
 /// OP_INSTANCE_RESTORE: the instance must be down.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

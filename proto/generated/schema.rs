@@ -4397,6 +4397,7 @@ Schema { messages: &[
         Field { number: 2, name: "start", is_list: false, is_new: false, content: Content::Other },
         Field { number: 3, name: "take_over", is_list: false, is_new: false, content: Content::Other },
         Field { number: 4, name: "placement", is_list: false, is_new: false, content: Content::Message(590) },
+        Field { number: 5, name: "allow_empty_disks", is_list: false, is_new: true, content: Content::Other },
     ] },
     MessageType { name: "SkippedEntry", fields: &[
         Field { number: 1, name: "name", is_list: false, is_new: false, content: Content::Other },

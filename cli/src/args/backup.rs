@@ -280,6 +280,9 @@ pub(crate) struct RestoreSiteFlags {
     /// Start the guests that ran at the old site, which must be off
     #[arg(long)]
     pub(crate) start: bool,
+    /// Also start the guests that have a disk which came back empty
+    #[arg(long, requires = "start")]
+    pub(crate) allow_empty_disks: bool,
     /// Also take the remote over
     #[arg(long)]
     pub(crate) take_over: bool,

@@ -40,7 +40,7 @@ impl Action {
     pub(super) fn on(&self, instance: InstanceName) -> Op {
         match self.clone() {
             Action::Start { force, hv, be, ignore_ipolicy } => {
-                InstanceStart { instance, force, hv, be, ignore_ipolicy, restart_generation: None }.into()
+                InstanceStart { force, hv, be, ignore_ipolicy, ..InstanceStart::new(instance) }.into()
             }
             Action::Shutdown { timeout_s, fenced, force } => {
                 InstanceShutdown { instance, timeout_s, fenced, force }.into()

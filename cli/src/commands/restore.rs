@@ -41,12 +41,18 @@ pub(super) fn in_place(flags: RestoreFlags) -> OperationBatch {
 }
 
 pub(super) fn site(flags: RestoreSiteFlags) -> OperationBatch {
-    let RestoreSiteFlags { remote, start, take_over, force, placement, operation } = flags;
+    let RestoreSiteFlags { remote, start, allow_empty_disks, take_over, force, placement, operation } = flags;
     let question =
         "The old site must be off: two copies of a guest would use the same addresses, and diverge.";
     let needs_answer = start || take_over;
     // The dry run of a start would find its instance not restored.
     let start = start && !operation.dry_run;
-    let op = SiteRestore { start, take_over, placement: placement.into(), ..SiteRestore::new(remote) };
+    let op = SiteRestore {
+        start,
+        allow_empty_disks,
+        take_over,
+        placement: placement.into(),
+        ..SiteRestore::new(remote)
+    };
     OperationBatch::one(op, operation).after(question, force || !needs_answer)
 }

@@ -128,7 +128,7 @@ fn come_back(vault: &Vault, hosts: u32) -> (Cluster, crate::harness::cluster::Ou
         let block = vault.block("Joining the hosts", usize::from(node > hosts));
         vault.sh(&new, &block.replace("node2", "node3").replace("node3", &format!("node{node}"))).exits(0);
     }
-    let said = vault.sh(&new, &vault.block("Restoring the instances", 0)).exits(0);
+    let said = vault.sh(&new, &vault.block("Restoring the instances", 0)).exits(1);
     (new, said)
 }
 
@@ -158,6 +158,17 @@ mod long {
             ));
             let (new, said) = come_back(&vault, hosts);
             said.says(&["image setup is lost", "image base is lost", "snapshots are lost", "disk 1 is lost"]);
+            said.says(&["disk 1 was lost, and came back empty", "gnt-instance start web1"]);
+            new.gnt("backup restore-site --start -f vault").exits(1).says(&["--allow-empty-disks"]);
+            assert_eq!(
+                list(&new, "instance list", "name,status"),
+                "db:running installer:running retired:ADMIN_down shop1:running web1:ADMIN_down"
+            );
+            new.ok(if hosts == 3 {
+                "backup restore-site --start --allow-empty-disks -f vault"
+            } else {
+                "instance start web1"
+            });
             assert_eq!(identities(&new), before);
             assert_eq!(GUESTS.map(|name| disks(&new, name)[0][1 << 20]), [1, 2, 3, 4, 5]);
             wait_for("verify has no errors", || new.gnt("cluster verify").status.success());
@@ -219,7 +230,7 @@ mod long {
 
         new.gnt("cluster reconcile --adopt --keep node1 unsaved");
         new.ok("instance recreate-disks unsaved");
-        new.ok("backup restore-site --start -f vault");
+        new.ok("backup restore-site --start --allow-empty-disks -f vault");
         assert_eq!(list(&new, "instance list", "name,status"), "router:running unsaved:running web1:running");
         new.ok("instance shutdown web1");
         new.ok("backup restore-site --start -f vault").says(&["no instance is missing"]);

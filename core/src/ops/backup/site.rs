@@ -33,6 +33,9 @@ pub struct SiteRestore {
     pub start: bool,
     /// Also makes this cluster the remote's writer.
     pub take_over: bool,
+    /// Also starts the guests that have a disk which came back empty.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_empty_disks: bool,
     #[serde(default, skip_serializing_if = "PlacementOptions::is_default")]
     pub placement: PlacementOptions,
     /// The last instance that an earlier job of the same command has dealt with.
@@ -105,6 +108,7 @@ impl SiteRestore {
             remote,
             start: false,
             take_over: false,
+            allow_empty_disks: false,
             placement: PlacementOptions::default(),
             after: None,
             found: None,
@@ -128,7 +132,14 @@ impl SiteRestore {
     }
 
     /// Adds the jobs for one instance, and returns whether its guest is left to be started.
-    fn plan_instance(&self, plan: &mut Plan, cluster: &Cluster, instance: &Instance, is_lost: bool) -> bool {
+    fn plan_instance(
+        &self,
+        plan: &mut Plan,
+        given: CheckInput<'_>,
+        instance: &Instance,
+        is_lost: bool,
+    ) -> bool {
+        let cluster = given.cluster;
         let awaits_start = !instance.up && cluster.offsite.awaits_start(instance.uuid);
         let mut must_start = awaits_start || (is_lost && instance.up);
         let mut restored = None;
@@ -145,10 +156,9 @@ impl SiteRestore {
             must_start = awaits_start;
         }
         if must_start && self.start {
-            plan.follow_ups.push(FollowUp {
-                after: restored,
-                ..FollowUp::new(InstanceStart::new(instance.name.clone()))
-            });
+            let refuses_empty_disks = !self.allow_empty_disks && given.context.has_current_level;
+            let start = InstanceStart { refuses_empty_disks, ..InstanceStart::new(instance.name.clone()) };
+            plan.follow_ups.push(FollowUp { after: restored, ..FollowUp::new(start) });
         }
         must_start && !self.start
     }
@@ -231,7 +241,7 @@ impl Operation for SiteRestore {
         for instance in open.iter().take(INSTANCES_MAX).filter(|it| !found.doubtful.contains_key(&it.name)) {
             stopped += usize::from(self.plan_instance(
                 &mut plan,
-                cluster,
+                given,
                 instance,
                 found.lost.contains(&instance.uuid),
             ));

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    devices::Device,
     edit::Edit,
     hooks::{Env, HooksVersion},
     locks::{LockName, Locks},
@@ -42,6 +43,9 @@ pub struct InstanceStart {
     /// Makes it an automatic restart, which is refused unless the instance is still marked up, with this generation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart_generation: Option<u64>,
+    /// Set by the restore of a site, which cannot know beforehand whether the backup has every disk.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refuses_empty_disks: bool,
 }
 
 #[derive(Debug)]
@@ -57,7 +61,15 @@ impl InstanceStart {
     /// Returns a start without options.
     pub fn new(instance: InstanceName) -> Self {
         let (hv, be) = Default::default();
-        InstanceStart { instance, force: false, hv, be, ignore_ipolicy: false, restart_generation: None }
+        InstanceStart {
+            instance,
+            force: false,
+            hv,
+            be,
+            ignore_ipolicy: false,
+            restart_generation: None,
+            refuses_empty_disks: false,
+        }
     }
 
     /// Refuses an automatic restart that another job has overtaken.
@@ -73,6 +85,18 @@ impl InstanceStart {
         };
         Err(Refusal::conflict(format!("the automatic restart is no longer wanted: {why}")))
     }
+}
+
+/// Refuses an instance with a disk that has replaced a lost one. Its guest might format that disk, or serve and replicate the
+/// absence of its data.
+fn refuse_empty_disks(instance: &Instance) -> Result<(), Refusal> {
+    let Some(index) = instance.disks.iter().position(|disk| disk.was_recreated) else { return Ok(()) };
+    Err(Refusal::wrong_state(format!(
+        "disk {} was lost, and came back empty: run gnt-instance start {} when the guest can do without its data, or \
+         repeat restore-site with --allow-empty-disks",
+        instance.disks[index].label(index),
+        instance.name
+    )))
 }
 
 /// Refuses an instance that is marked offline.
@@ -154,6 +178,9 @@ impl Operation for InstanceStart {
         let instance = plan_parts::instance_reachable(given.cluster, &self.instance)?;
         self.check_restart(given.cluster, instance)?;
         refuse_offline(instance)?;
+        if self.refuses_empty_disks {
+            refuse_empty_disks(instance)?;
+        }
         let mut effective = instance.clone();
         let warnings = guest::change_params(given.cluster, &mut effective, &self.hv, &self.be)?;
         let once = StartParams { hv: layer(&self.hv)?, be: layer(&self.be)? };

@@ -101,6 +101,7 @@ impl Message for muster_core::ops::SiteRestore {
         Ok(Self {
             start: wire.start,
             take_over: wire.take_over,
+            allow_empty_disks: wire.allow_empty_disks,
             placement,
             ..Self::new(Field::read("remote", wire.remote)?)
         })
@@ -111,6 +112,7 @@ impl Message for muster_core::ops::SiteRestore {
             remote: self.remote.write(),
             start: self.start,
             take_over: self.take_over,
+            allow_empty_disks: self.allow_empty_disks,
             placement: self.placement.write(),
         }
     }

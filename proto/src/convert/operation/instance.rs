@@ -332,10 +332,19 @@ impl Message for InstanceStart {
             be: Field::read("be_params", be_params)?,
             restart_generation,
             ignore_ipolicy,
+            refuses_empty_disks: false,
         })
     }
     fn write(self) -> v1::InstanceStart {
-        let InstanceStart { instance, force, hv, be, ignore_ipolicy, restart_generation } = self;
+        let InstanceStart {
+            instance,
+            force,
+            hv,
+            be,
+            ignore_ipolicy,
+            restart_generation,
+            refuses_empty_disks: _,
+        } = self;
         v1::InstanceStart {
             instance: instance.write(),
             force,

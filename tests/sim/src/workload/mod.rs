@@ -97,6 +97,7 @@ impl Simulation {
                     hv: ParamChange::default(),
                     be,
                     restart_generation: None,
+                    refuses_empty_disks: false,
                 })
             }
             48..54 => Op::InstanceShutdown(InstanceShutdown {
