@@ -111,7 +111,7 @@ pub(crate) struct ScheduleFlags {
     /// Let the members of these projects choose it for their instances
     #[arg(long, value_delimiter = ',', value_parser = unless_empty(project::name))]
     projects: Vec<Option<ProjectName>>,
-    /// Keep projects' members from deleting its backups, and from taking an instance out of it [default: no]
+    /// Keep projects' members from deleting its backups, and from taking an instance out of it [default: yes]
     #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
     locked: Option<bool>,
     #[command(flatten)]

@@ -244,7 +244,7 @@ pub fn schedule_settings(cluster: &Cluster, schedule: &BackupSchedule) -> v1::Sc
         drill_pool: drills.and_then(|it| it.pool.clone()).write(),
         drill_timeout_ms: drills.and_then(|it| it.timeout_ms),
         projects: write_list(Some(projects.map(|it| it.name.clone()).collect())),
-        locked: Some(schedule.is_locked),
+        locked: Some(schedule.is_locked()),
     }
 }
 

@@ -37,7 +37,7 @@ fn a_member_chooses_a_schedule_and_cannot_delete_a_locked_ones_backups() {
     let (shop, lab) = (Member::team(&cluster, "shop", ""), Member::team(&cluster, "lab", ""));
     shop.ok(&format!("{ADD} web1"));
     lab.ok(&format!("{ADD} lab1"));
-    cluster.ok("backup schedule add -n node2 --projects shop --locked yes nightly");
+    cluster.ok("backup schedule add -n node2 --projects shop nightly");
     lab.ok("backup schedule list").does_not_say("nightly");
     lab.refused("backup schedule join nightly lab1", "nightly");
     shop.ok("backup schedule join nightly web1");

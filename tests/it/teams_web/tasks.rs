@@ -216,7 +216,7 @@ mod long {
     #[test]
     fn a_member_does_the_daily_tasks() {
         let (cluster, web) = site();
-        cluster.ok("backup schedule add -n node2 --projects shop nightly");
+        cluster.ok("backup schedule add -n node2 --projects shop --locked no nightly");
         let Some(browser) = &Browser::logged_in(&web, "ann") else { return };
         creates_guests(&cluster, browser, "shop.");
         changes_guests(&cluster, browser);
@@ -237,7 +237,7 @@ mod long {
         browser.act(
             "backups",
             "Add schedule",
-            &[("name", "nightly"), ("node", "node2"), ("projects", "shop")],
+            &[("name", "nightly"), ("node", "node2"), ("projects", "shop"), ("locked", "no")],
         );
         creates_guests(&cluster, browser, "");
         changes_guests(&cluster, browser);

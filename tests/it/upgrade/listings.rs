@@ -7,6 +7,8 @@ use crate::{harness::cluster::wait_for, tidy::files::nothing_found};
 
 /// Keys whose values are not stored data, and why they differ.
 const LIVE: &[&str] = &[
+    // A schedule that was stored without a decision is locked since 0.5.0.
+    "locked",
     // The clock.
     "age",
     "facts_age",

@@ -106,13 +106,20 @@ pub struct BackupSchedule {
     pub drills: Option<Drills>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offer: Option<Offer>,
-    /// Whether teams can neither delete its generations nor take an instance out of it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_locked: bool,
+    /// Set by `--locked yes`. It changes nothing: see [`BackupSchedule::is_locked`].
+    #[serde(default, rename = "is_locked", skip_serializing_if = "std::ops::Not::not")]
+    pub is_locked_explicitly: bool,
+    /// Set by `--locked no`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unlocked: Option<Unlocked>,
     /// The latest deletions of its generations by others than admins, from the oldest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deletions: Vec<Deletion>,
 }
+
+/// An admin's decision to lift the lock of a schedule. It is stored as an empty map, which format 5 allows in any record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unlocked {}
 
 /// The projects whose members may choose a schedule, which they do by giving an instance its tag.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -159,7 +166,8 @@ impl BackupSchedule {
             remote: None,
             drills: None,
             offer: None,
-            is_locked: false,
+            is_locked_explicitly: false,
+            unlocked: None,
             deletions: Vec::new(),
         }
     }
@@ -169,6 +177,16 @@ impl BackupSchedule {
         self.deletions.retain(|it| it.is_recent(deletion.at_ms));
         self.deletions.drain(..self.deletions.len().saturating_sub(DELETIONS_MAX - 1));
         self.deletions.push(deletion);
+    }
+
+    /// Whether teams can neither delete its generations nor take an instance out of it.
+    pub fn is_locked(&self) -> bool {
+        self.unlocked.is_none()
+    }
+
+    pub(crate) fn set_locked(&mut self, is_locked: bool) {
+        self.is_locked_explicitly = is_locked;
+        self.unlocked = (!is_locked).then_some(Unlocked {});
     }
 
     pub fn is_offered_to(&self, project: Uuid) -> bool {
@@ -276,6 +294,20 @@ mod tests {
         }
         for text in ["", "2", "24:00", "2:5", "02:60", "+2:00", "2:00pm", "1:00:00:00", "02:00Z"] {
             assert_eq!(TimeOfDay::parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_stored_schedule_is_locked_unless_an_admin_has_unlocked_it() {
+        let stored =
+            |it: &BackupSchedule| serde_json::from_value::<BackupSchedule>(serde_json::json!(it)).unwrap();
+        let mut schedule = BackupSchedule::new(examples::node_name("node2"), 0);
+        // Release 0.4.0 stored its default in the same way.
+        assert!(!serde_json::json!(schedule).to_string().contains("locked"));
+        assert!(stored(&schedule).is_locked());
+        for is_locked in [false, true] {
+            schedule.set_locked(is_locked);
+            assert_eq!(stored(&schedule).is_locked(), is_locked);
         }
     }
 

@@ -206,7 +206,7 @@ impl Operation for BackupRemove {
         let chosen = self.choose(given.cluster, found)?;
         for export in chosen.iter().filter(|_| given.context.is_confined) {
             if let Some(name) = schedule_of(export)
-                .filter(|name| given.cluster.backup_schedules.get(*name).is_some_and(|it| it.is_locked))
+                .filter(|name| given.cluster.backup_schedules.get(*name).is_some_and(|it| it.is_locked()))
             {
                 return Err(Refusal::protected(format!(
                     "{} belongs to the locked schedule {name}, whose backups only its retention and the cluster's operators delete",

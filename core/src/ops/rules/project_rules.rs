@@ -235,7 +235,7 @@ pub(crate) fn quota_warnings(old: &Cluster, effects: &JobEffects) -> Vec<String>
 /// A member must not end an instance's locked backups by changing its tags.
 fn check_schedules(cluster: &Cluster, before: &Instance, after: &Instance) -> Result<(), Refusal> {
     let mut schedules = cluster.backup_schedules.iter();
-    match schedules.find(|(_, it)| it.is_locked && it.selects(before) && !it.selects(after)) {
+    match schedules.find(|(_, it)| it.is_locked() && it.selects(before) && !it.selects(after)) {
         Some((name, _)) => {
             Err(Refusal::protected(format!("it would leave the locked backup schedule {name}")))
         }

@@ -122,9 +122,11 @@ impl ScheduleSettings {
             keep_last: self.keep_last.or(before.keep_last),
             remote: Change::apply(&self.remote, &before.remote),
             drills: self.drills(given, before.drills.as_ref())?,
-            is_locked: self.locked.unwrap_or(before.is_locked),
             ..before.clone()
         };
+        if let Some(is_locked) = self.locked {
+            after.set_locked(is_locked);
+        }
         if let Some(node) = &self.node {
             after.node = lookup::node_with_disks(given.cluster, node)?.name.clone();
         }

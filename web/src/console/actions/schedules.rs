@@ -27,7 +27,10 @@ const LOCKED: Field = optional(
     "locked",
     "Projects' members",
     "",
-    Kind::Choice(&[("no", "may delete its backups, and leave it"), ("yes", "may do neither")]),
+    Kind::Choice(&[
+        ("yes", "may neither delete its backups nor leave it"),
+        ("no", "may delete its backups, and leave it"),
+    ]),
 );
 const CHOICE: &[Field] = &[SCHEDULE, required("tag", "Tag", "", Kind::Hidden)];
 const SCHEDULE: Field = required("name", "Schedule", "", Kind::Fixed);

@@ -193,7 +193,7 @@ fn schedule(visit: &PageRequest, schedule: &ScheduleInfo) -> Option<[Html; 6]> {
         ("keep_weekly", &weekly),
         ("projects", &joined(&settings.projects)),
         ("remote", settings.remote()),
-        ("locked", if settings.locked() { "yes" } else { "" }),
+        ("locked", if settings.locked() { "yes" } else { "no" }),
     ];
     Some([
         html! { (name(&schedule.name)) @if settings.locked() { " " (badge(Severity::Busy, "locked")) } },
