@@ -19,8 +19,10 @@ const NAMED_MAX: usize = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Overwrites the disks of the instance, so only its own backups will do.
+    /// Overwrites the disks of the instance, so only its own backups will do, and an older one must be named.
     Restore,
+    /// Restores an instance whose disks were lost with the site. The best backup that is left overwrites nothing.
+    RestoreLost,
     /// Creates an instance, in this project if one is requested.
     Import { project: Option<Uuid> },
     /// Uploads or drills a generation.
@@ -93,7 +95,11 @@ impl Catalogue {
             )));
         }
         if request.generation.is_none() {
-            return self.newest(request, &candidates);
+            let chosen = self.newest(request, &candidates)?;
+            return match self.newer_than(chosen) {
+                Some(newer) if request.purpose == Purpose::Restore => Err(outdated(chosen, newer)),
+                Some(_) | None => Ok(chosen),
+            };
         }
         // A recorded upload that the remote does not list has no ID.
         prefer(&mut candidates, |it| !it.id.is_nil());
@@ -125,8 +131,8 @@ impl Catalogue {
         let is_in_doubt = match (request.purpose, self.holder) {
             (Purpose::Import { project: Some(project) }, _) if newest.project == Some(project) => false,
             (Purpose::Import { .. }, Some((_, project))) => newest.project.is_some_and(|it| it != project),
-            (Purpose::Restore | Purpose::Read, Some(_)) => true,
-            (Purpose::Import { .. } | Purpose::Restore | Purpose::Read, None) => false,
+            (Purpose::Restore | Purpose::RestoreLost | Purpose::Read, Some(_)) => true,
+            (Purpose::Import { .. } | Purpose::Restore | Purpose::RestoreLost | Purpose::Read, None) => false,
         };
         if is_in_doubt {
             return Err(Refusal::invalid(format!(
@@ -173,6 +179,17 @@ impl Catalogue {
             )));
         }
         usable(newest)
+    }
+
+    /// Returns the newest backup of the same instance, in any place, that has or had newer data than this one.
+    fn newer_than(&self, chosen: &Entry) -> Option<&Entry> {
+        self.entries.iter().rfind(|it| {
+            it.owner == chosen.owner
+                && it.rank() > chosen.rank()
+                && !it.is_copy_of(chosen)
+                && it.state != State::Blank
+                && !it.is_superseded
+        })
     }
 
     fn none(&self, request: &Request<'_>) -> Refusal {
@@ -234,6 +251,21 @@ impl Catalogue {
     }
 }
 
+/// Refuses to overwrite disks with a backup that is not the newest, and says how to name either.
+fn outdated(chosen: &Entry, newer: &Entry) -> Refusal {
+    let remark = match (newer.state.fault(), &newer.place) {
+        (Some(fault), _) => format!("but {fault}"),
+        (None, Place::Remote(remote)) => format!("and --remote {remote} restores it"),
+        (None, Place::Node(_)) => format!("and --id={} alone restores it", newer.id),
+    };
+    Refusal::wrong_state(format!(
+        "{} is newer, {remark}; to restore the older {}, specify --id={}",
+        newer.describe(),
+        chosen.describe(),
+        chosen.id
+    ))
+}
+
 /// Refuses a backup whose record or data a remote does not have. The files of a missing export may be back by now.
 fn usable(entry: &Entry) -> Result<&Entry, Refusal> {
     match (&entry.place, entry.state, entry.state.fault()) {
@@ -247,9 +279,7 @@ fn usable(entry: &Entry) -> Result<&Entry, Refusal> {
 /// Says what sets another backup apart from the chosen one, if that matters.
 fn remark(other: &Entry, chosen: &Entry) -> Option<String> {
     let is_same_owner = other.owner == chosen.owner;
-    let is_copy =
-        is_same_owner && (other.generation, other.created_ms) == (chosen.generation, chosen.created_ms);
-    if is_copy || (!is_same_owner && other.name != chosen.name) {
+    if other.is_copy_of(chosen) || (!is_same_owner && other.name != chosen.name) {
         return None;
     }
     if other.rank() < chosen.rank() {

@@ -39,6 +39,11 @@ impl Entry {
         (self.sequence, self.generation)
     }
 
+    /// Whether both are the same backup, such as a generation and its upload.
+    pub(super) fn is_copy_of(&self, other: &Entry) -> bool {
+        (self.owner, self.generation, self.created_ms) == (other.owner, other.generation, other.created_ms)
+    }
+
     /// Names it with its place and its time, such as `generation 2 of db on node3 from 2027-01-03T02:00:00Z`.
     pub fn describe(&self) -> String {
         let what = match self.generation {

@@ -62,9 +62,23 @@ fn a_date_does_not_outrank_the_lineage() {
 }
 
 #[test]
-fn a_bad_backup_is_passed_over_and_named() {
+fn a_restore_refuses_to_pass_over_a_backup_that_had_data() {
     let second = |change: fn(&mut crate::model::Export)| {
         local([1, 2, 3], Purpose::Restore, |export| {
+            if export.number() == Some(2) {
+                change(export);
+            }
+        })
+    };
+    assert_says(&second(|it| it.is_damaged = true), "generation 2", "to restore the older generation 1");
+    assert_says(&second(|it| it.is_missing = true), "generation 2", "is newer, but is missing; to restore");
+    assert_says(&second(|it| it.disks.iter_mut().for_each(|disk| disk.is_blank = true)), "1 ", "still empty");
+}
+
+#[test]
+fn a_bad_backup_is_passed_over_and_named() {
+    let second = |change: fn(&mut crate::model::Export)| {
+        local([1, 2, 3], Purpose::RestoreLost, |export| {
             if export.number() == Some(2) {
                 change(export);
             }

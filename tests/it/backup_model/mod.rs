@@ -32,6 +32,7 @@ enum Command {
     Restore {
         name: String,
         from_remote: bool,
+        id: Option<Uuid>,
     },
     Drill {
         name: String,

@@ -81,9 +81,10 @@ impl Lab for Real {
                 format!("backup export -n node1 --incremental --keep {keep} {name}")
             }
             Command::Upload(name, id) => format!("backup upload --remote vault --id {id} {name}"),
-            Command::Restore { name, from_remote: false } => format!("backup restore -f {name}"),
-            Command::Restore { name, from_remote: true } => {
-                format!("backup restore -f --remote vault {name}")
+            Command::Restore { name, from_remote, id } => {
+                let remote = if *from_remote { "--remote vault" } else { "" };
+                let id = id.map(|id| format!("--id {id}")).unwrap_or_default();
+                format!("backup restore -f {remote} {id} {name}")
             }
             Command::Drill { name, id, passes } => {
                 cluster.script(1, "backup-drill.d", "10-database", &passes.to_string());

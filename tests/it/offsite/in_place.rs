@@ -78,6 +78,36 @@ fn a_restore_overwrites_another_disk_only_on_request() {
 }
 
 #[test]
+fn a_restore_takes_an_older_backup_than_one_elsewhere_only_if_it_is_named() {
+    if !super::vault::has_fuse() {
+        return;
+    }
+    let cluster = Cluster::up(2);
+    let monday = crate::backups::create(&cluster, 1);
+    let _vault = super::vault::Vault::new().add(&cluster, "");
+    cluster.ok("backup export -n node2 web1");
+    let oldest = cluster.exports().remove(0).uuid;
+    let tuesday = write(&cluster, 1, 2);
+    cluster.ok("backup export -n node1 --remote vault web1");
+    write(&cluster, 1, 3);
+    cluster.ok("backup export -n node1 --incremental web1");
+    let present = write(&cluster, 1, 4);
+    let refused = |flags: &str, advice: &str| {
+        cluster.gnt(&format!("backup restore -f {flags} web1")).exits(1).says(&["is newer", advice]);
+        assert!(disks(&cluster, "web1") == present);
+    };
+    refused("--remote vault", "generation 2 of web1 on node1");
+    cluster.ok("backup remove -f --all -n node1 web1");
+    refused("", "--remote vault restores it");
+    refused("", &format!("specify --id={oldest}"));
+
+    cluster.ok(&format!("backup restore -f --id {oldest} web1")).says(&["is newer"]);
+    assert!(disks(&cluster, "web1") == monday);
+    cluster.ok("backup restore -f --remote vault web1");
+    assert!(disks(&cluster, "web1") == tuesday);
+}
+
+#[test]
 fn a_restore_takes_the_newest_backup_of_either_kind_and_the_firmware_that_it_had() {
     let cluster = Cluster::up(1);
     let monday = crate::backups::create(&cluster, 1);

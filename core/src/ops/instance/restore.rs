@@ -79,6 +79,10 @@ impl InstanceRestore {
         }
     }
 
+    fn purpose(&self) -> Purpose {
+        if self.is_lost { Purpose::RestoreLost } else { Purpose::Restore }
+    }
+
     /// Returns the instance on its new nodes, with its old disks.
     fn place<'a>(&self, given: CheckInput<'a>, before: &Instance) -> Result<Draft<'a>, Refusal> {
         let cluster = given.cluster;
@@ -237,11 +241,13 @@ impl Operation for InstanceRestore {
     }
 
     fn inquiry(&mut self, cluster: &Cluster) -> Option<Inquiry<'_>> {
-        self.backup.inquiry(cluster, &self.instance, Purpose::Restore)
+        let purpose = self.purpose();
+        self.backup.inquiry(cluster, &self.instance, purpose)
     }
 
     fn known_names(&mut self) -> Vec<KnownName<'_>> {
-        let backup = KnownName::Backup(&mut self.instance, &mut self.backup, Purpose::Restore);
+        let purpose = self.purpose();
+        let backup = KnownName::Backup(&mut self.instance, &mut self.backup, purpose);
         self.nodes.iter_mut().map(KnownName::Node).chain([backup]).collect()
     }
 
@@ -275,7 +281,7 @@ impl Operation for InstanceRestore {
             plan_parts::refuse_up(before)?;
         }
         let mut draft = self.place(given, before)?;
-        let (source, export) = self.backup.check(cluster, &self.instance, Purpose::Restore)?;
+        let (source, export) = self.backup.check(cluster, &self.instance, self.purpose())?;
         if !export.belongs_to(before) {
             draft.warn(format!("{} is a backup of another instance", export.describe()));
         }

@@ -235,12 +235,23 @@ impl<'a> Scenario<'a> {
         let machine = self.machine().clone();
         let all = if from_remote { &machine.uploaded } else { &machine.local };
         if all.is_empty() {
-            let result = self.run(Command::Restore { name: machine.name, from_remote });
+            let result = self.run(Command::Restore { name: machine.name, from_remote, id: None });
             self.require(result.is_err(), "a restore has taken a backup of another instance or site");
             return Some(());
         }
         let expected = newest_good(all, &existing)?;
-        let result = self.run(Command::Restore { name: machine.name.clone(), from_remote });
+        let restore = |id| Command::Restore { name: machine.name.clone(), from_remote, id };
+        let mut result = self.run(restore(None));
+        let is_newer = |it: &&Backup| it.position > expected.position && it.content != 0;
+        if result.as_ref().is_err_and(|why| why.contains(&format!("specify --id={}", expected.id))) {
+            let has_newer = machine.local.iter().chain(&machine.uploaded).any(|it| is_newer(&it));
+            self.require(has_newer, "a restore has refused the newest backup");
+            result = self.run(restore(Some(expected.id)));
+        } else {
+            let local = self.lab.local_backups(self.site.id);
+            let has_newer = machine.local.iter().filter(is_newer).any(|it| local.contains(&it.id));
+            self.require(!has_newer, "a restore has taken an older backup that was not named");
+        }
         let content = self.lab.read(self.site.id, &machine.name);
         self.require(
             result.is_ok() && content == expected.content,
@@ -294,7 +305,7 @@ impl<'a> Scenario<'a> {
         let name = self.name();
         let read = match self.random.below(3) {
             0 => Command::Upload(name, backup.id),
-            1 => Command::Restore { name, from_remote: false },
+            1 => Command::Restore { name, from_remote: false, id: None },
             _ => {
                 self.machine().failed_drill = Some(backup.position);
                 Command::Drill { name, id: backup.id, passes: true }
@@ -333,7 +344,7 @@ impl<'a> Scenario<'a> {
         let before = self.lab.remote_backups();
         self.lab.hide(Some(newest.id));
         let pruned = self.run(Command::Prune);
-        let restored = self.run(Command::Restore { name: self.name(), from_remote: true });
+        let restored = self.run(Command::Restore { name: self.name(), from_remote: true, id: None });
         self.lab.hide(None);
         let is_whole = self.lab.remote_backups() == before;
         self.require(pruned.is_err() && is_whole, "a prune has trusted an incomplete listing");

@@ -349,9 +349,9 @@ impl Lab for Simulated {
                 ops::BackupUpload { id: Some(id), ..ops::BackupUpload::new(instance_name(&name), remote) }
                     .into()
             }
-            Command::Restore { name, from_remote: is_remote } => {
+            Command::Restore { name, from_remote: is_remote, id } => {
                 let backup = if is_remote { from_remote() } else { BackupChoice::default() };
-                ops::InstanceRestore::new(instance_name(&name), backup).into()
+                ops::InstanceRestore::new(instance_name(&name), BackupChoice { id, ..backup }).into()
             }
             Command::Drill { name, id, passes } => {
                 self.fails_drill = !passes;
