@@ -52,14 +52,34 @@ fn a_restored_instance_continues_the_backups_and_a_clone_does_not() {
     import("clone");
     cluster.ok("instance remove -f web1");
     export("clone").says(&["making a full backup"]);
-    import("trial").says(&["trial continues the backups of the removed instance web1"]);
-    cluster.ok("instance remove -f trial");
+    import("trial");
     import("web1").does_not_say("warning");
     import("second");
     let written = write(&cluster, 2, 2);
     export("web1").does_not_say("warning");
     assert_eq!(backups(&cluster), "clone:1:clone web1:2:web1 web1:3:web1");
     assert!(restored(&cluster, 2, 3) == written);
+}
+
+#[test]
+fn only_the_newest_backup_under_the_same_name_passes_the_others_on() {
+    let cluster = Cluster::up(2);
+    create(&cluster, 1);
+    let contents = [2, 3, 4].map(|byte| {
+        let written = write(&cluster, 1, byte);
+        cluster.ok("backup export -n node2 --incremental --keep 3 web1");
+        written
+    });
+    cluster.ok("instance remove -f web1");
+    for (generation, name) in [(1, "look"), (3, "copy"), (2, "web1")] {
+        let source = format!("--src-node node2 --src-dir web1 --generation {generation}");
+        cluster.ok(&format!("backup import -t file -n node1 {source} --no-start {name}"));
+        for _ in 0..2 {
+            cluster.ok(&format!("backup export -n node2 --incremental --keep 1 {name}"));
+        }
+    }
+    assert_eq!(backups(&cluster), "copy:2:copy look:2:look web1:1:- web1:2:- web1:3:- web1:5:web1");
+    assert!([1, 2, 3].map(|number| restored(&cluster, 2, number)) == contents);
 }
 
 #[test]

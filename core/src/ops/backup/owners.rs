@@ -5,8 +5,12 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 use crate::{
+    backup_state::State,
     edit::Edit,
-    model::{Cluster, Export, Instance, backup::ExportChange},
+    model::{
+        Cluster, Export, Instance,
+        backup::{ExportChange, sort_by_age},
+    },
     ops::Plan,
 };
 
@@ -39,10 +43,19 @@ pub(super) fn namesakes(cluster: &Cluster, instance: &Instance, new: &Export) ->
     ))
 }
 
-/// Passes the backups of a removed instance on to the one that is restored from `source`.
+/// Whether no other backup of its instance on a node has, or had, newer data.
+fn is_newest(cluster: &Cluster, source: &Export) -> bool {
+    let is_rival =
+        |it: &&Export| it.owner == source.owner && it.uuid != source.uuid && it.state() != State::Blank;
+    let mut lineage = Vec::from_iter(cluster.exports.values().filter(is_rival).chain([source]));
+    sort_by_age(&mut lineage);
+    lineage.last().is_some_and(|it| it.uuid == source.uuid)
+}
+
+/// Passes the backups of a removed instance on to the one that takes its place: an import of its newest backup under the same
+/// name. The retention of any other copy would delete data that the copy does not have.
 ///
-/// A plain export passes only to an instance of its name. Under another it serves as a template, which the first export of
-/// a copy must not replace.
+/// A plain export under an earlier name serves as a template, and is not passed on.
 pub(crate) fn plan_restore(mut plan: Plan, cluster: &Cluster, source: &Export, restored: &Instance) -> Plan {
     // The manifest of an import from a path knows nothing of earlier restores.
     let source = cluster.exports.get(&source.uuid).unwrap_or(source);
@@ -56,17 +69,14 @@ pub(crate) fn plan_restore(mut plan: Plan, cluster: &Cluster, source: &Export, r
     if cluster.owner_of(source).is_some() || source.project.is_some_and(|it| it != restored.project) {
         return plan;
     }
+    if source.instance != restored.name || !is_newest(cluster, source) {
+        return plan;
+    }
     let passes =
         |it: &&Export| it.owner == source.owner && (it.generation.is_some() || it.instance == restored.name);
-    let inherited = Vec::from_iter(cluster.exports.values().filter(passes));
-    if !inherited.is_empty() && source.instance != restored.name {
-        plan.warnings.push(format!(
-            "{} continues the backups of the removed instance {}, so its retention applies to them",
-            restored.name, source.instance
-        ));
-    }
+    let inherited = cluster.exports.values().filter(passes);
     let change = ExportChange::Owner { from: source.owner, to: restored.uuid };
-    inherited.iter().map(|it| Edit::ExportChange { export: it.uuid, change }).fold(plan, Plan::edit)
+    inherited.map(|it| Edit::ExportChange { export: it.uuid, change }).fold(plan, Plan::edit)
 }
 
 /// Warns if a plan leaves an instance's disks only on the node that stores its scheduled backups.
