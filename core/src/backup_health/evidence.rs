@@ -1,4 +1,4 @@
-//! Derives from the end of a job what it proves or disproves about backups.
+//! Derives from the end of a job, or of a read outside jobs, what it proves or disproves about backups.
 //!
 //! The engine commits these edits together with the job's own record, so no restart or change of master loses them. A node
 //! reports a failure as text: the phrases here tell damage from an outage.
@@ -13,11 +13,11 @@ use crate::{
         Cluster, Export, Instance,
         backup::{ExportChange, expected_state, sequences},
     },
-    names::{GenerationName, RemoteName},
+    names::{GenerationName, NodeName, RemoteName},
     offsite::{
         Damage, Failure, LOST, Listing, OffsiteChange, REMOTE_DAMAGED, Remote, SUPERSEDED, TaskKey, TaskKind,
     },
-    ops::{Op, Plan},
+    ops::{Op, Plan, common::plan_parts},
     text::visible_line,
 };
 
@@ -128,6 +128,32 @@ pub fn of_failed_call(cluster: &Cluster, call: &Call, error: &str) -> Vec<Edit> 
     edits
 }
 
+/// Returns what the failure of a read outside a job proves: the same as that of a copy.
+pub fn of_failed_read(cluster: &Cluster, node: &NodeName, image: &BackupImage, error: &str) -> Vec<Edit> {
+    let end = (node, CopyEndpoint::Backup(image.clone()));
+    of_failed_call(cluster, &plan_parts::copy(end.clone(), end), error)
+}
+
+/// Returns the generations in which a new backup has found damage, and gone on: in its parent, or among those to keep.
+fn found_in_passing<'a>(cluster: &'a Cluster, call: &Call, output: &Output) -> Vec<&'a Export> {
+    let mut found = Vec::new();
+    for warning in output.warnings.iter().filter(|it| it.contains(FILE_DAMAGED)) {
+        let (node, parent) = match call {
+            Call::Node(node, NodeCall::Backup(BackupCall::Stage { parent, .. })) => (node, parent.as_ref()),
+            Call::Node(node, NodeCall::Backup(BackupCall::Publish { .. })) => (node, None),
+            Call::Node(..) | Call::Master(_) => break,
+        };
+        // The loss of all its files is recorded as such, and ends when they are back.
+        for export in cluster.exports.values().filter(|it| it.node == *node && !it.is_missing) {
+            let Some(name) = export.generation_name() else { continue };
+            if parent == Some(&name) || warning.contains(&format!("{}/{name}.", export.directory())) {
+                found.push(export);
+            }
+        }
+    }
+    found
+}
+
 /// Returns the damage that a complete listing of an instance's backups shows, unless that is known.
 pub fn of_listing(
     cluster: &Cluster,
@@ -231,6 +257,9 @@ pub fn of_success(cluster: &Cluster, op: &Op, plan: &Plan, outputs: &[Output]) -
             for export in read_by(cluster, &step.call).into_iter().filter(|it| it.is_damaged) {
                 edits.push(Edit::ExportChange { export: export.uuid, change: ExportChange::Damaged(false) });
             }
+        }
+        for export in found_in_passing(cluster, &step.call, output).into_iter().filter(|it| !it.is_damaged) {
+            edits.push(Edit::ExportChange { export: export.uuid, change: ExportChange::Damaged(true) });
         }
         let Some(remote) = step.call.remote().and_then(|(it, _)| cluster.offsite.remotes.get(&it.name))
         else {

@@ -26,7 +26,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::access::{ClientRequest, change_hooks, denied};
-use crate::leader::{offsite, state::LeaderState};
+use crate::leader::{backups::failed_reads::FailedRead, offsite, state::LeaderState};
 
 /// The requests at a time, for all nodes.
 const REQUESTS_MAX: usize = 32;
@@ -119,6 +119,7 @@ impl BackupFiles {
         let FileAccess { backup, chosen, warnings, node, disks, .. } =
             self.admit(&call, &mut request, gets).await?;
 
+        let (term, image) = (self.0.clone(), disks.first().cloned());
         let (path, disks) = (request.path.to_string(), disks.into_iter().map(Into::into).collect());
         let start = format!("cannot read {path} on {node}");
         let failed = move |status: Status| {
@@ -143,11 +144,19 @@ impl BackupFiles {
         let (sender, receiver) = mpsc::channel(EVENTS_WAITING_MAX);
         tokio::spawn(async move {
             let _permit = permit;
+            let mut disk_error = None;
             let ended = tokio::select! {
-                relayed = relay(from, &sender) => relayed.map_err(failed),
+                relayed = relay(from, &sender) => relayed.map_err(|status| {
+                    // Other errors, and the prefix, have a path that the caller has chosen.
+                    disk_error = (status.code() == Code::DataLoss).then(|| status.message().to_owned());
+                    failed(status)
+                }),
                 status = call.revoked(|_| true) => Err(status),
                 () = sender.closed() => Ok(()),
             };
+            if let (Some(image), Some(error)) = (&image, &disk_error) {
+                FailedRead { node: &node, backup, image, error }.record(&term).await;
+            }
             if let Err(status) = ended {
                 let _the_caller_may_be_gone = timeout(SEND_LIMIT, sender.send(Err(status))).await;
             }

@@ -40,6 +40,22 @@ fn plain_exports_and_generations_leave_each_other_alone() {
 }
 
 #[test]
+fn damage_that_a_new_backup_finds_is_recorded() {
+    let cluster = Cluster::up(1);
+    cluster.ok("instance add -t file -s 2M -o none web1");
+    let export = || cluster.ok("backup export -n node1 --incremental --keep 9 web1");
+    let states = || super::list(&cluster, "backup list", "generation,state");
+    write(&cluster, 1, 1);
+    export();
+    export();
+    let path = cluster.exports().remove(0).path;
+    sh(&format!("truncate -s 100 {path}/*Z-2-*.qcow2"));
+    export().says(&["the chain is broken"]);
+    assert_eq!(states(), "1:sound 2:damaged 3:sound");
+    cluster.gnt("cluster verify").exits(1).says(&["ENODEEXPORT", "generation 2 of web1"]);
+}
+
+#[test]
 fn a_broken_chain_is_reported_and_followed_by_a_full_backup() {
     let cluster = Cluster::up(1);
     cluster.ok("instance add -t file -s 2M -o none web1");

@@ -68,6 +68,36 @@ mod long {
         lab.cluster.ok("backup remote prune vault");
         assert!(!lab.resume("web1"), "the prune has deleted data that was not read yet");
         lab.sh("gnt-backup get-file --remote vault web1 /sda/big | cmp - web1/big").exits(0);
+        lab.cluster.gnt("cluster verify").does_not_say("damaged").does_not_say("checksum");
+    }
+
+    #[test]
+    fn damage_that_a_read_finds_is_recorded_and_no_backup_builds_on_it() {
+        let Some(Lab { cluster, vault }) = Lab::new("") else { return };
+        let lab = Lab { vault: vault.add(&cluster, ""), cluster };
+        lab.add("web1");
+        lab.back_up("web1", "--remote vault", 8);
+        // The middle of the largest file is data of `big`.
+        let damage = |files: &str| {
+            lab.sh(&format!(
+                "f=$(ls -S {files} | sed -n 1p); chmod u+w $f
+                 dd if=/dev/zero of=$f bs=1k seek=$(($(stat -c %s $f) / 2048)) count=1 conv=notrunc"
+            ))
+            .exits(0);
+        };
+        let states = || crate::backups::list(&lab.cluster, "backup list", "generation,state");
+        lab.sh("gnt-backup get-file web1 '/sda/which is damaged'").exits(1);
+        assert_eq!(states(), "1:sound");
+
+        damage(&format!("{}/*.qcow2", lab.cluster.exports()[0].path));
+        lab.sh("gnt-backup get-file -o got web1 /sda/big").exits(1).says(&["checksum"]);
+        assert_eq!(states(), "1:damaged");
+        lab.cluster.ok("backup export -n node1 --incremental --keep 1 web1").says(&["making a full backup"]);
+        lab.cluster.ok("backup restore -f web1");
+
+        damage("repo/data/*/*");
+        lab.sh("gnt-backup get-file --remote vault -o got web1 /sda/big").exits(1).says(&["damaged"]);
+        lab.cluster.gnt("cluster verify").exits(1).says(&["vault", "repository is damaged"]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub(super) mod offline_primary;
 pub(super) mod pending_addresses;
 pub(super) mod placing;
 pub(super) mod plan;
-pub(super) mod plan_parts;
+pub(crate) mod plan_parts;
 pub(super) mod precondition;
 pub(super) mod project_move;
 pub(super) mod properties;

@@ -16,11 +16,13 @@ use fuser::{
     INodeNo, LockOwner, MountOption, OpenFlags, ReplyAttr, ReplyData, ReplyEntry, ReplyOpen, Request,
     Session, SessionACL,
 };
+use muster_core::names::GenerationName;
 use muster_host::{error_chain, lock, make_private_dir};
 
 use crate::{
     backup::{
         BackupError, Result,
+        directory::Directory,
         offsite::{
             mounted::MountedDisk,
             segments::{self, SEGMENT},
@@ -35,14 +37,14 @@ const TTL: Duration = Duration::from_secs(3600);
 const FIRST: u64 = 2;
 
 pub(super) enum Source {
-    Local(Box<segments::Disk>),
+    Local { disk: Box<segments::Disk>, directory: Directory, name: GenerationName },
     Remote(MountedDisk),
 }
 
 impl Source {
     fn bytes(&self) -> u64 {
         match self {
-            Source::Local(disk) => disk.bytes,
+            Source::Local { disk, .. } => disk.bytes,
             Source::Remote(disk) => disk.bytes,
         }
     }
@@ -50,7 +52,10 @@ impl Source {
     /// Reads a segment; `None` for a hole.
     fn read(&self, number: u64) -> Result<Option<Vec<u8>>> {
         match self {
-            Source::Local(disk) => disk.segments.contains_key(&number).then(|| disk.read(number)).transpose(),
+            Source::Local { disk, .. } if !disk.segments.contains_key(&number) => Ok(None),
+            Source::Local { disk, directory, name } => {
+                disk.read(number).map(Some).map_err(|error| directory.blame(name, error))
+            }
             Source::Remote(disk) => disk.read(number),
         }
     }

@@ -129,7 +129,8 @@ impl Reader<'_> {
         let directory = Directory::own(&self.readers.node.backup_path(*directory))?;
         let disk = Chain::open(&directory, name, *index, *size_mib)
             .and_then(|chain| Disk::new(chain, size_mib.saturating_mul(MIB), scratch, &Cancel::default()));
-        Ok(Source::Local(Box::new(disk?)))
+        let disk = Box::new(disk.map_err(|error| directory.blame(name, error))?);
+        Ok(Source::Local { disk, directory, name: name.clone() })
     }
 
     fn run(&self, directory: &Path) -> std::result::Result<(), Status> {

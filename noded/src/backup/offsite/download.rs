@@ -13,7 +13,7 @@ use muster_core::offsite::{RemoteAccess, Segments};
 
 use super::{
     mounted::{self, MountedDisk, Stop, Wanted},
-    process::{Tick, read_error},
+    process::{Run, Tick, read_error},
     restic::Restic,
     segments::{self, Names, SEGMENT, Segment, Stored, damaged},
 };
@@ -31,6 +31,8 @@ const IDLE_MOUNTS_MAX: u32 = 3;
 /// A download that has begun waits so long for a remote that has become unreachable.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(600);
 const OUTAGE_PAUSE: Duration = Duration::from_secs(5);
+/// The caller of a failed read waits so long to learn its cause.
+const DIAGNOSIS_LIMIT: Duration = Duration::from_secs(120);
 const TICK_PERIOD: Duration = Duration::from_millis(100);
 
 /// Checks a segment against the digest in its name, and passes it on.
@@ -77,11 +79,15 @@ struct Download<'a> {
     deliver: DeliverFn<'a>,
 }
 
+/// Starts `restic dump`. With its cache, a drill could pass on metadata that the remote has lost.
+fn start_dump<'a>(restic: &'a Restic<'_>, stored: &Stored, path: &str, tick: Tick<'a>) -> Result<Run<'a>> {
+    let words = ["dump", "--no-lock", "--no-cache", stored.snapshot.as_str(), &format!("/{path}")];
+    restic.start(&words, None, tick)
+}
+
 impl Download<'_> {
-    /// Starts `restic dump`. With its cache, a drill could pass on metadata that the remote has lost.
-    fn start_dump(&self, path: &str) -> Result<super::process::Run<'_>> {
-        let words = ["dump", "--no-lock", "--no-cache", self.stored.snapshot.as_str(), &format!("/{path}")];
-        self.restic.start(&words, None, self.tick)
+    fn start_dump(&self, path: &str) -> Result<Run<'_>> {
+        start_dump(&self.restic, self.stored, path, self.tick)
     }
 
     fn dump(&self) -> Result<Names> {
@@ -195,6 +201,17 @@ pub(in crate::backup) fn changes(
     Download { restic, stored, held: Some(held), position: &position, tick: &tick, deliver: &deliver }.run()
 }
 
+/// Reads a segment again that a mount could not deliver, and fails if restic finds it damaged.
+fn diagnose(restic: &Restic<'_>, stored: &Stored, segment: &str) -> Result<()> {
+    let begun = Instant::now();
+    let tick = || if begun.elapsed() < DIAGNOSIS_LIMIT { Ok(()) } else { Err(BackupError::Cancelled) };
+    let path = format!("{}/{segment}", stored.path());
+    match start_dump(restic, stored, &path, &tick).and_then(|run| run.finish(&[0])) {
+        Err(error @ BackupError::Restic { cause: Some(Cause::Damaged), .. }) => Err(error),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
 /// Mounts disks of one snapshot for random access. `work` must regularly call its second argument, which supervises restic.
 pub(in crate::backup) fn browse(
     workspace: &Workspace,
@@ -205,9 +222,16 @@ pub(in crate::backup) fn browse(
 ) -> Result<()> {
     let never = Cancel::default();
     let restic = Restic::new(workspace, remote, &never)?;
+    let mut unreadable = Vec::new();
     let result = mounted::with_disks(&restic, &Vec::from_iter(disks), None, tick, |_, run, disks| {
+        unreadable.extend(disks.iter().map(|disk| disk.unreadable.clone()));
         Ok(work(disks, &mut || if run.is_alive()? { Ok(()) } else { Err(run.error("restic has ended")) })?)
     });
+    for (stored, segment) in disks.iter().zip(&unreadable) {
+        if let Some(segment) = segment.get() {
+            diagnose(&restic, stored, segment)?;
+        }
+    }
     result.map_err(|stop| match stop {
         Stop::Failed(error) => error,
         Stop::Interrupted(why) => BackupError::Refused(format!("cannot read from restic's mount: {why}")),

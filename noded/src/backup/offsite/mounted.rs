@@ -7,7 +7,10 @@ use std::{
     io::{self, Read},
     os::unix::fs::symlink,
     path::{Path, PathBuf},
-    sync::mpsc::{Receiver, RecvTimeoutError, sync_channel},
+    sync::{
+        Arc, OnceLock,
+        mpsc::{Receiver, RecvTimeoutError, sync_channel},
+    },
     thread::{self, Scope},
     time::Duration,
 };
@@ -150,14 +153,18 @@ pub(in crate::backup) struct MountedDisk {
     directory: PathBuf,
     names: Names,
     pub(in crate::backup) bytes: u64,
+    /// The path, in its directory, of the first segment that restic could not read. A mount does not say why.
+    pub(super) unreadable: Arc<OnceLock<String>>,
 }
 
 impl MountedDisk {
     /// Reads and checks a segment; `None` for a hole. It blocks until restic answers or ends.
     pub(in crate::backup) fn read(&self, number: u64) -> Result<Option<Vec<u8>>> {
         let Some(digest) = self.names.get(&number) else { return Ok(None) };
-        let segment = fetch(&self.directory, number, digest, self.bytes)
-            .map_err(|error| BackupError::Refused(format!("restic cannot read segment {number}: {error}")))?;
+        let segment = fetch(&self.directory, number, digest, self.bytes).map_err(|error| {
+            self.unreadable.get_or_init(|| segments::relative_path(number, digest));
+            BackupError::Refused(format!("restic cannot read segment {number}: {error}"))
+        })?;
         segment.check(digest).map(|()| Some(segment.data))
     }
 }
@@ -199,7 +206,7 @@ pub(super) fn with_disks<T>(
             });
             let (names, directory) = receive(&mut run, &listing)?;
             segments::require_all(&names, &stored.segments)?;
-            mounted.push(MountedDisk { directory, names, bytes: stored.bytes });
+            mounted.push(MountedDisk { directory, names, bytes: stored.bytes, unreadable: Arc::default() });
         }
         work(scope, &mut run, mounted)
     });
@@ -219,7 +226,7 @@ pub(super) fn read(
     // An update would otherwise download the whole index each time.
     let cache = wanted.held.is_none().then(|| private_cache(restic, stored)).transpose()?;
     with_disks(restic, &[stored], cache.as_ref().map(|it| it.path()), tick, |scope, run, mut disks| {
-        let MountedDisk { directory, names: found, bytes } = disks.remove(0);
+        let MountedDisk { directory, names: found, bytes, .. } = disks.remove(0);
         let rest = Vec::from_iter(wanted.among(names.insert(found)));
         let readers = Vec::from_iter((0..READERS).map(|reader| {
             let (sender, segments) = sync_channel(0);
