@@ -8306,6 +8306,9 @@ pub struct VolumeReport {
     /// Filled in by the master.
     #[prost(string, optional, tag = "6")]
     pub instance: ::core::option::Option<::prost::alloc::string::String>,
+    /// What an adopted file that was looked up is by its signature, if that is no raw disk: "a qcow2 image".
+    #[prost(string, optional, tag = "7")]
+    pub foreign_format: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPoolsRequest {

@@ -4874,6 +4874,7 @@ Schema { messages: &[
         Field { number: 4, name: "devices", is_list: true, is_new: false, content: Content::Other },
         Field { number: 5, name: "problem", is_list: false, is_new: false, content: Content::Other },
         Field { number: 6, name: "instance", is_list: false, is_new: false, content: Content::Other },
+        Field { number: 7, name: "foreign_format", is_list: false, is_new: true, content: Content::Other },
     ] },
     MessageType { name: "VolumeUse", fields: &[
         Field { number: 1, name: "replica_generation", is_list: false, is_new: false, content: Content::Other },

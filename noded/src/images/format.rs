@@ -1,5 +1,7 @@
 //! Recognizes the format of an image. Raw has no signature, so the files that users mistake for images are listed here.
 
+use std::io;
+
 use muster_core::os_image::ImageFormat;
 
 use super::{
@@ -62,8 +64,7 @@ pub fn identify(file: &impl ReadAt, length: u64, origin: Origin) -> Result<Heade
         if length < SECTOR_BYTES {
             return Err(Refusal::TooShort(length));
         }
-        // A fixed VHD is raw data with a footer.
-        if file.bytes_at(length - SECTOR_BYTES, 8)? == b"conectix" {
+        if has_vhd_footer(file, length)? {
             return Err(Refusal::Foreign {
                 what: "a VHD disk",
                 advice: "convert it with qemu-img convert -f vpc -O qcow2 FILE NEW",
@@ -78,6 +79,25 @@ pub fn identify(file: &impl ReadAt, length: u64, origin: Origin) -> Result<Heade
         return Err(Refusal::Truncated { length, what: "its ISO 9660 volume", needed });
     }
     Ok(header)
+}
+
+/// A fixed VHD is raw data with a footer.
+fn has_vhd_footer(file: &impl ReadAt, length: u64) -> io::Result<bool> {
+    Ok(length >= SECTOR_BYTES && file.bytes_at(length - SECTOR_BYTES, 8)? == b"conectix")
+}
+
+/// Says what a file is, if it has the signature of something other than a raw disk.
+pub(crate) fn foreign_format(file: &impl ReadAt, length: u64) -> io::Result<Option<&'static str>> {
+    let head = file.bytes_at(0, length.min(HEAD_BYTES))?;
+    Ok(if let Some((what, _)) = foreign(&head) {
+        Some(what)
+    } else if head.starts_with(qcow2::MAGIC) {
+        Some("a qcow2 image")
+    } else if is_vmdk_descriptor(&head) {
+        Some("a VMDK descriptor")
+    } else {
+        has_vhd_footer(file, length)?.then_some("a VHD disk")
+    })
 }
 
 /// Reads the size of an ISO 9660 volume from its primary descriptor: the number of blocks times their size.

@@ -41,6 +41,7 @@ pub use self::{
 pub(crate) use self::{
     error::ImageFileError,
     file::inspect,
+    format::foreign_format,
     install::install,
     sandbox::Sandbox,
     service::ImageGrpc,

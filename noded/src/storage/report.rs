@@ -1,6 +1,7 @@
 //! Queries a pool within a deadline, even if a system call hangs.
 
 use std::{
+    fs::File,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -12,9 +13,10 @@ use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 use uuid::Uuid;
 
 use super::{
-    StorageError,
+    StorageError, Volume, failed,
     stores::{DiskStores, PoolSet},
 };
+use crate::images::foreign_format;
 
 /// A pool that hangs blocks at most this many threads.
 const QUERIES_MAX: usize = 4;
@@ -30,6 +32,17 @@ pub(crate) struct PoolQuery {
     pub(crate) inspect: Vec<VolumeRef>,
     /// Shortens the pool's own time limit.
     pub(crate) limit: Duration,
+}
+
+/// Returns the size of a volume, and notes the format of an adopted file.
+fn inspect(volume: &Volume, report: &mut v1::VolumeReport) -> Result<Option<u64>, StorageError> {
+    let Some(bytes) = volume.inspect()? else { return Ok(None) };
+    if let Some(files) = volume.directory().filter(|_| volume.reference.is_adopted()) {
+        let path = files.file(&volume.reference);
+        let format = File::open(&path).and_then(|file| foreign_format(&file, bytes));
+        report.foreign_format = format.map_err(failed("read", &path))?.map(str::to_owned);
+    }
+    Ok(Some(bytes))
 }
 
 impl DiskStores {
@@ -60,7 +73,7 @@ impl DiskStores {
                     if index == 0 || Instant::now() < deadline {
                         let size = stores
                             .lease(&query.set, std::slice::from_ref(volume))
-                            .and_then(|_lease| stores.exactly(volume)?.inspect());
+                            .and_then(|_lease| inspect(&stores.exactly(volume)?, &mut found));
                         report.warnings.extend(stores.release(&[volume.name], &is_used));
                         match size {
                             Ok(None) => continue,

@@ -163,6 +163,37 @@ fn an_adopted_volume_is_never_installed_on_and_survives_an_undo() {
 }
 
 #[test]
+fn only_a_raw_file_is_adopted() {
+    let cluster = Cluster::up(1);
+    let storage = cluster.node_dir(1).join("storage");
+    let add = |file: &str| {
+        cluster.gnt(&format!("instance add -t file -n node1 -o none --no-start --disk 0:adopt={file} web1"))
+    };
+    const MIB: usize = 1 << 20;
+    let write = |file: &str, bytes: usize, offset: usize, signature: &[u8]| {
+        let mut content = vec![0; bytes];
+        content[offset..offset + signature.len()].copy_from_slice(signature);
+        std::fs::write(storage.join(file), content).unwrap();
+    };
+    const QCOW2: &[u8] = b"QFI\xfb\0\0\0\x03";
+    for (bytes, offset, signature, format) in [
+        (196_624, 0, QCOW2, "a qcow2 image"),
+        (MIB, 0, QCOW2, "a qcow2 image"),
+        (MIB, 0, b"KDMV", "a VMDK disk"),
+        (MIB + 512, MIB, b"conectix", "a VHD disk"),
+    ] {
+        write("other", bytes, offset, signature);
+        add("other").exits(1).says(&[format, "convert -O raw"]).does_not_say("extend");
+    }
+    write("raw", MIB, 0, b"data");
+    add("raw").exits(0);
+    // What a guest writes to its disk is only data.
+    write("raw", MIB, 0, QCOW2);
+    cluster.ok("cluster verify-disks");
+    cluster.ok("instance start web1");
+}
+
+#[test]
 fn conversions_keep_the_data_and_wait_for_active_disks() {
     let cluster = Cluster::up(2);
     let dir = directory_pool(&cluster, "fast", "file");

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
-use muster_core::{edit::Edit, ops::OpenRoles, storage::VolumeId};
+use muster_core::{edit::Edit, ops::OpenRoles, storage::VolumeId, text::visible_line};
 use muster_proto::transport::unmet;
 use tokio::time::timeout;
 use tonic::Status;
@@ -75,6 +75,12 @@ pub(super) async fn adopted_sizes(
         let bytes = found.size_bytes.ok_or_else(|| {
             refuse(&report.problem.or(found.problem).unwrap_or(format!("{node} has no such volume")))
         })?;
+        if let Some(what) = &found.foreign_format {
+            return Err(refuse(&format!(
+                "it is {}, not a raw disk: adopt a raw copy, such as that of qemu-img convert -O raw FILE NEW",
+                visible_line(what)
+            )));
+        }
         if !bytes.is_multiple_of(MIB) {
             return Err(refuse(&format!("it has {bytes} bytes: extend it to a whole number of MiB")));
         }
