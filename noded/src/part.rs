@@ -119,6 +119,8 @@ impl Node {
     fn report_disks(&self, state: &mut v1::NodeState) -> Result<(), StorageError> {
         let mut listing = self.disks.own().list()?;
         listing.unknown.retain(|name| name != images::DIRECTORY && name != standby::DIRECTORY);
+        listing.unknown.retain(|name| !name.starts_with(crate::storage::IDENTITY_FILE));
+        state.storage_identity = self.disks.own().identity();
         listing.own.retain(|disk| !is_base(&disk.disk.to_string()));
         add_unknown(state, listing.unknown);
         state.disks.extend(listing.own.into_iter().map(|disk| v1::DiskFile {

@@ -5294,6 +5294,9 @@ pub struct NodeState {
     /// Unset on a node that only runs hooks.
     #[prost(message, optional, tag = "45")]
     pub firewall: ::core::option::Option<FirewallState>,
+    /// That of the pool "file": see PoolReport.
+    #[prost(string, optional, tag = "50")]
+    pub storage_identity: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FirewallState {
@@ -8266,6 +8269,9 @@ pub struct PoolReport {
     /// Only on request.
     #[prost(message, repeated, tag = "5")]
     pub volumes: ::prost::alloc::vec::Vec<VolumeReport>,
+    /// Equal on the nodes that see the same directory or volume group. Unset if it is unknown.
+    #[prost(string, optional, tag = "10")]
+    pub storage_identity: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PoolSpace {

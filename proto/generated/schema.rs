@@ -3197,6 +3197,7 @@ Schema { messages: &[
         Field { number: 43, name: "directories", is_list: true, is_new: false, content: Content::Message(153) },
         Field { number: 44, name: "store_bytes", is_list: false, is_new: false, content: Content::Other },
         Field { number: 45, name: "firewall", is_list: false, is_new: false, content: Content::Message(233) },
+        Field { number: 50, name: "storage_identity", is_list: false, is_new: true, content: Content::Other },
     ] },
     MessageType { name: "Objection", fields: &[
         Field { number: 1, name: "node", is_list: false, is_new: false, content: Content::Other },
@@ -3643,6 +3644,7 @@ Schema { messages: &[
         Field { number: 3, name: "space", is_list: false, is_new: false, content: Content::Message(600) },
         Field { number: 4, name: "warnings", is_list: true, is_new: false, content: Content::Other },
         Field { number: 5, name: "volumes", is_list: true, is_new: false, content: Content::Message(819) },
+        Field { number: 10, name: "storage_identity", is_list: false, is_new: true, content: Content::Other },
     ] },
     MessageType { name: "PoolSpace", fields: &[
         Field { number: 1, name: "total_mib", is_list: false, is_new: false, content: Content::Other },

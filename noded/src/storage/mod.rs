@@ -10,6 +10,7 @@ mod ext;
 mod factory;
 mod file;
 mod fuse;
+mod identity;
 pub(crate) mod image_writer;
 pub(crate) mod io_quirks;
 pub(crate) mod labels;
@@ -34,6 +35,7 @@ pub(crate) use self::{
     clones::{base_uuid, is_base},
     driver::{Access, DiskAddress, Space, Task},
     file::{EXPORT_MANIFEST, FileDisks, checksums},
+    identity::IDENTITY_FILE,
     report::PoolQuery,
     stores::{Lease, PoolSet},
     tool::Tool,

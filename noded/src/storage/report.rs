@@ -54,6 +54,7 @@ impl DiskStores {
     ) -> Result<v1::PoolReport, StorageError> {
         let mut context = self.context(&query.set, &query.pool)?;
         context.limit = context.limit.min(query.limit);
+        let is_local = !context.pool.kind.is_shared();
         let (driver, stores, deadline) =
             (self.driver(&context)?, self.clone(), Instant::now() + context.limit / 2);
         let permits = Arc::clone(
@@ -65,6 +66,9 @@ impl DiskStores {
             let permit = permits.acquire_owned().await;
             spawn_blocking(move || {
                 let (_permit, mut report) = (permit, driver.report(query.list)?);
+                if let Some(files) = driver.directory().filter(|_| is_local) {
+                    report.storage_identity = files.identity();
+                }
                 report.volumes.iter_mut().for_each(|it| it.marked &= !super::is_base(&it.id));
                 for (index, volume) in query.inspect.iter().enumerate() {
                     let mut found =

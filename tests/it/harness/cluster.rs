@@ -141,6 +141,8 @@ pub(crate) fn wait_for(what: &str, true_now: impl FnMut() -> bool) {
     assert!(wait_until(STATE_LIMIT, true_now), "{what}: not so after {STATE_LIMIT:?}");
 }
 
+const IGNORE_SHARED_POOLS: &str = "MUSTER_IGNORE_SHARED_POOLS";
+
 /// The devcluster program that was built with this test.
 pub(crate) fn devcluster_program() -> PathBuf {
     let path = PathBuf::from(env!("CARGO_BIN_EXE_muster-bench")).with_file_name("muster-devcluster");
@@ -322,8 +324,17 @@ impl Cluster {
     /// The command, to change something about it.
     pub(crate) fn devcluster_command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(devcluster_program());
-        command.arg("--dir").arg(self.dir()).args(args);
+        // All nodes have the same path for an added pool, and so the same storage.
+        command.arg("--dir").arg(self.dir()).args(args).env(IGNORE_SHARED_POOLS, "1");
         command
+    }
+
+    /// As [`Cluster::with_prepared`], with first daemons that notice a local pool which they share.
+    pub(crate) fn with_sharing_noticed(args: &[&str], prepare: impl FnOnce(&Self)) -> Self {
+        Self::made(args, prepare, |mut command| {
+            command.env_remove(IGNORE_SHARED_POOLS);
+            command
+        })
     }
 
     /// `gnt` with arguments as they are.

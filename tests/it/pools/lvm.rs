@@ -102,6 +102,10 @@ mod labs {
         if enter("lvm").is_none() {
             return;
         }
+        Cluster::with_sharing_noticed(&["--nodes", "2"], |_| {})
+            .gnt("storage add san lvm vg=muster")
+            .exits(1)
+            .says(&["node1, node2 see the same volume group"]);
         let cluster = Cluster::with(&["--nodes", "2", "--hypervisor", "qemu"]);
         cluster.ok("cluster modify --accel tcg --vg-name muster");
         cluster.ok("storage add thin lvm vg=muster thinpool=pool devices=/dev/ubda");

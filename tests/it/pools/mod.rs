@@ -7,6 +7,7 @@ mod lvm;
 mod moves;
 mod node_space;
 mod paused;
+mod sharing;
 
 use std::fs;
 

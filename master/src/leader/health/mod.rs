@@ -4,4 +4,5 @@ pub(crate) mod checks;
 pub(crate) mod loss_rehearsal;
 pub(crate) mod monitor;
 pub(crate) mod pools;
+pub(crate) mod sharing;
 pub(crate) mod volumes;

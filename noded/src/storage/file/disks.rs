@@ -101,6 +101,10 @@ impl FileDisks {
         Space::of(&self.folder)
     }
 
+    pub(crate) fn identity(&self) -> Option<String> {
+        super::super::identity::of_directory(&self.folder)
+    }
+
     pub(crate) fn check_reserve(&self) -> Result<(), StorageError> {
         Space::check_reserve(&self.folder)
     }

@@ -12,7 +12,7 @@ use muster_host::error_chain;
 use muster_proto::v1;
 
 use super::{
-    report::{COLUMNS, LogicalVolume, parse_group, parse_lvm_report},
+    report::{COLUMNS, LogicalVolume, parse_group, parse_group_uuid, parse_lvm_report},
     space, thin_map,
 };
 use crate::{
@@ -21,7 +21,7 @@ use crate::{
     storage::{
         MIB, StorageError, device,
         driver::{Cloning, Context, DiskAddress, PoolDriver, Task},
-        failed,
+        failed, identity,
         tool::{Tool, while_busy},
         volume::BLANK,
     },
@@ -89,6 +89,12 @@ impl Lvm {
         let tool =
             volume.into_iter().fold(tool, |tool, it| tool.args(&["-S", &format!("lv_name=\"{}\"", it.id())]));
         parse_lvm_report(&tool.run()?).map_err(unexpected)
+    }
+
+    fn identity(&self, all: &[LogicalVolume]) -> Result<Option<String>, StorageError> {
+        let group = self.tool(None, "vgs").args(&REPORT).args(&["-o", "vg_uuid", self.vg()]).run()?;
+        let uuid = parse_group_uuid(&group).map_err(unexpected)?;
+        Ok(identity::of_volume_group(&uuid, all.iter().map(|it| it.name.as_str())))
     }
 
     fn find(&self, volume: &VolumeRef) -> Result<Option<LogicalVolume>, StorageError> {
@@ -192,7 +198,8 @@ impl PoolDriver for Lvm {
                 })?,
             )
         };
-        let mut report = v1::PoolReport { space: Some(space), ..v1::PoolReport::default() };
+        let storage_identity = self.identity(&all)?;
+        let mut report = v1::PoolReport { space: Some(space), storage_identity, ..v1::PoolReport::default() };
         if list {
             report.volumes.extend(members().map(|it| v1::VolumeReport {
                 id: it.name.clone(),

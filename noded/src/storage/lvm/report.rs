@@ -105,6 +105,11 @@ pub(super) fn parse_group(text: &str) -> Result<[u64; 2], String> {
     Ok([bytes(&row, "vg_size")?, bytes(&row, "vg_free")?])
 }
 
+pub(super) fn parse_group_uuid(text: &str) -> Result<String, String> {
+    let row = rows(text, "vg")?.pop().ok_or("it lists no volume group")?;
+    column(&row, "vg_uuid").map(str::to_owned)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -24,6 +24,7 @@ use super::{
     instances::instance_findings,
     nodes::node_findings,
     offsite::offsite_findings,
+    pools::sharing_findings,
     recovery::{restart_advice, watcher_findings},
     tasks::task_findings,
 };
@@ -47,6 +48,7 @@ pub(crate) fn check(
     host_failure_findings(term, cluster, &mut findings);
     backup_findings(term, cluster, &mut findings);
     offsite_findings(term, cluster, &mut findings);
+    sharing_findings(term, cluster, &mut findings);
     backlog_findings(&term.handle.view.backlog(), wall_clock_ms(), &mut findings);
     findings.all.extend(term.notifier.findings(cluster));
     for node in cluster.nodes.values().filter(|node| node.offline && node.mode().is_none()) {

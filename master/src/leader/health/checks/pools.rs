@@ -12,7 +12,7 @@ use muster_core::{
 use muster_proto::v1;
 
 use super::findings::Findings;
-use crate::leader::hosts::host_facts::HostFactsStore;
+use crate::leader::{health::sharing::Sharing, hosts::host_facts::HostFactsStore, state::LeaderState};
 
 /// A thinly provisioned pool with less free space is reported.
 const FREE_PERCENT_MIN: u64 = 5;
@@ -34,6 +34,13 @@ pub(crate) fn polled_pools(
                 pool_health(&pool.name, &report, report.problem.is_some() && users.contains(node), findings);
             }
         }
+    }
+}
+
+/// Reports the local pools that several nodes share.
+pub(super) fn sharing_findings(term: &LeaderState, cluster: &Cluster, findings: &mut Findings) {
+    for sharing in cluster.pools.iter().flat_map(|pool| Sharing::find(term, cluster, pool)) {
+        findings.error("node", sharing.nodes[0], VerifyCode::NodeStorage, sharing.to_string());
     }
 }
 

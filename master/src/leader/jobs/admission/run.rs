@@ -62,6 +62,7 @@ async fn gather(term: &LeaderState, subject: &Subject<'_>) -> Result<AdmissionFa
     os::check(&term.handle, subject).await?;
     storage::check_new_pool(term, subject).await?;
     storage::refresh_pools(term, subject).await;
+    storage::check_local_pools(term, subject).await?;
     Ok(AdmissionFacts {
         adopted_mib: storage::adopted_sizes(term, subject).await?,
         unfit_nodes: placement::unfit_nodes(term, subject).await?,

@@ -1,16 +1,28 @@
 //! Asks the nodes about the pools and volumes of an operation.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::future::join_all;
-use muster_core::{edit::Edit, ops::OpenRoles, storage::VolumeId, text::visible_line};
+use muster_core::{
+    edit::Edit,
+    names::NodeName,
+    ops::OpenRoles,
+    storage::{PoolName, VolumeId},
+    text::visible_line,
+};
 use muster_proto::transport::unmet;
 use tokio::time::timeout;
 use tonic::Status;
 
 use super::subject::Subject;
 use crate::leader::{
-    health::pools::{self, Detail},
+    health::{
+        pools::{self, Detail},
+        sharing::Sharing,
+    },
     state::LeaderState,
 };
 
@@ -18,7 +30,7 @@ const MIB: u64 = 1024 * 1024;
 /// The wait for a pool that was last seen in trouble. After it, the last report counts.
 const REFRESH_LIMIT: Duration = Duration::from_secs(5);
 
-/// Refuses a new pool that none of its nodes can use, which is most likely a typing error.
+/// Refuses a new pool that none of its nodes can use, which is most likely a typing error, and a local one that they share.
 pub(super) async fn check_new_pool(term: &LeaderState, subject: &Subject<'_>) -> Result<(), Status> {
     let (cluster, plan) =
         (subject.cluster, subject.plan().filter(|_| subject.op.properties().probes_new_pool));
@@ -26,6 +38,9 @@ pub(super) async fn check_new_pool(term: &LeaderState, subject: &Subject<'_>) ->
     let Some(pool) = pools.iter().find(|it| cluster.pools.get(&it.name).is_none()) else { return Ok(()) };
     let reports =
         join_all(cluster.nodes_of(pool).map(|node| pools::query(term, pool, node, Detail::Space))).await;
+    if let Some(sharing) = Sharing::find(term, cluster, pool).first() {
+        return Err(Status::failed_precondition(sharing.to_string()));
+    }
     match reports.first().filter(|_| reports.iter().all(|report| report.problem.is_some())) {
         Some(first) => Err(Status::failed_precondition(format!(
             "no node can use the pool (--no-check adds it anyway); {} reports: {}",
@@ -47,6 +62,32 @@ pub(super) async fn refresh_pools(term: &LeaderState, subject: &Subject<'_>) {
         join_all(used.map(|(pool, node)| pools::query(term, pool, node, Detail::Space))),
     )
     .await;
+}
+
+/// Refuses new volumes in a local pool that several nodes have come to share. The volumes that it has stay in use.
+pub(super) async fn check_local_pools(term: &LeaderState, subject: &Subject<'_>) -> Result<(), Status> {
+    let (cluster, Some(after)) = (subject.cluster, subject.instance()) else { return Ok(()) };
+    let before = cluster.instances.get(&after.name).into_iter().flat_map(|it| it.owned_volumes());
+    let existing = BTreeSet::from_iter(before.map(|(_, volume)| volume.name));
+    let mut targets = BTreeMap::<&PoolName, BTreeSet<&NodeName>>::new();
+    for (node, volume) in after.owned_volumes().filter(|(_, volume)| !existing.contains(&volume.name)) {
+        targets.entry(&volume.pool).or_default().insert(node);
+    }
+    for (name, nodes) in targets {
+        let Some(pool) = cluster.pools.get(name) else { continue };
+        // Placement may choose any node.
+        let is_target =
+            |it: &Sharing<'_>| subject.is_open() || it.nodes.iter().any(|node| nodes.contains(node));
+        let find = || Sharing::find(term, cluster, pool).into_iter().find(is_target);
+        let Some(suspected) = find() else { continue };
+        // A repair counts at once.
+        let queries = suspected.nodes.iter().map(|node| pools::query(term, pool, node, Detail::Space));
+        let _late_ones_keep_their_report = timeout(REFRESH_LIMIT, join_all(queries)).await;
+        if let Some(sharing) = find() {
+            return Err(Status::failed_precondition(format!("cannot create a volume: {sharing}")));
+        }
+    }
+    Ok(())
 }
 
 /// Finds the sizes of the volumes that an operation adopts.
