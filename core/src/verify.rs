@@ -162,7 +162,7 @@ codes! {
         "Install the same release on all nodes, and restart their daemons.";
     Notification = "ENOTIFY", "Notifications not delivered",
         "Check the receiver and the target's format, then run gnt-cluster notify test.";
-    Token = "ETOKEN", "API token expiring",
+    Token = "ETOKEN", "API token expiring or suspended",
         "Give its program a new token from gnt-token add, then remove the old one with gnt-token remove.";
     WebCertificate = "EWEBCERT", "Web console's certificate expiring",
         "Install a new cert.pem and key.pem on that host, then run systemctl reload muster-web.";

@@ -220,11 +220,18 @@ pub struct LoginPolicySet {
     #[prost(bool, tag = "1")]
     pub requires_second_factor: bool,
 }
-/// Also removes the user's tokens and grants.
+/// Also removes the user's tokens and grants, and suspends the tokens that the user has made for others.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UserRemove {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+}
+/// Removes the grants of a user that is not stored, ends the sessions, and suspends the tokens that the user has made.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExternalUserRemove {
+    /// oidc:NAME or local:NAME.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
 }
 /// Users may add and remove their own tokens, but not by means of a token.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -247,6 +254,14 @@ pub struct TokenAdd {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TokenRemove {
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+/// Makes a suspended token valid again. The caller becomes its creator.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TokenResume {
     #[prost(string, tag = "1")]
     pub user: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -381,6 +396,9 @@ pub struct ApiTokenInfo {
     /// After a change of master, it can be up to a day too early.
     #[prost(uint64, optional, tag = "8")]
     pub last_used_ms: ::core::option::Option<u64>,
+    /// It is refused until an admin resumes it.
+    #[prost(bool, tag = "9")]
+    pub suspended: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetLoginMethodsRequest {}
@@ -13035,7 +13053,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125, 126, 127, 128, 129, 130, 131, 132, 133, 134, 135, 136, 137"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 150, 151, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125, 126, 127, 128, 129, 130, 131, 132, 133, 134, 135, 136, 137"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -13219,6 +13237,10 @@ pub mod operation {
         TokenAdd(super::TokenAdd),
         #[prost(message, tag = "109")]
         TokenRemove(super::TokenRemove),
+        #[prost(message, tag = "150")]
+        TokenResume(super::TokenResume),
+        #[prost(message, tag = "151")]
+        ExternalUserRemove(super::ExternalUserRemove),
         #[prost(message, tag = "110")]
         OidcSet(super::OidcSet),
         #[prost(message, tag = "111")]

@@ -25,6 +25,15 @@ To use it, set MUSTER_TOKEN to the secret, or MUSTER_TOKEN_FILE to its file.")]
         #[command(flatten)]
         operation: OperationFlags,
     },
+    /// Make a suspended token valid again
+    Resume {
+        /// The token's owner
+        user: String,
+        /// The token's name
+        name: String,
+        #[command(flatten)]
+        operation: OperationFlags,
+    },
     /// List tokens with their limits and expiry
     List(ListFlags),
 }

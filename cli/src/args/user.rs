@@ -91,9 +91,9 @@ pub(crate) enum UserOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Remove a user with all tokens, grants, sessions and waiting jobs
+    /// Remove a user with all tokens, grants, sessions and waiting jobs, and suspend the tokens that the user has made
     Remove {
-        /// The user
+        /// A stored user, or oidc:NAME or local:NAME
         #[arg(value_name = "USER")]
         name: String,
         /// Do not ask for confirmation

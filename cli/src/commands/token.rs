@@ -2,7 +2,7 @@
 
 use muster_client::Master;
 use muster_host::web::new_token;
-use muster_proto::v1::{self, TokenAdd, TokenRemove, operation::Operation};
+use muster_proto::v1::{self, TokenAdd, TokenRemove, TokenResume, operation::Operation};
 use serde_json::json;
 
 use super::{
@@ -28,7 +28,7 @@ use crate::{
 pub(super) async fn run(connection: &ConnectionFlags, verb: ApiTokenVerb) -> Result<(), Failure> {
     match verb {
         ApiTokenVerb::Add(new) => add(&Master::connect(connection).await?, &new).await,
-        ApiTokenVerb::Remove { .. } => {
+        ApiTokenVerb::Remove { .. } | ApiTokenVerb::Resume { .. } => {
             operation::carry_out(connection, asked(verb)?.expect("it is an operation")).await
         }
         ApiTokenVerb::List(flags) => {
@@ -44,6 +44,9 @@ pub(super) fn asked(verb: ApiTokenVerb) -> Result<Option<OperationBatch>, Failur
         ApiTokenVerb::Add(new) => (generate(&new)?.1, new.operation),
         ApiTokenVerb::Remove { user, name, operation } => {
             (Operation::TokenRemove(TokenRemove { user, name }), operation)
+        }
+        ApiTokenVerb::Resume { user, name, operation } => {
+            (Operation::TokenResume(TokenResume { user, name }), operation)
         }
         ApiTokenVerb::List(_) => return Ok(None),
     };

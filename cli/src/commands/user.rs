@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal};
 
 use muster_client::{Master, answer};
 use muster_proto::v1::{
-    EndSessionsRequest, GetCallerRequest, ListAccessRequest, ListAccessResponse, LoginPolicySet, UserAdd,
-    UserModify, UserRemove, operation::Operation,
+    EndSessionsRequest, ExternalUserRemove, GetCallerRequest, ListAccessRequest, ListAccessResponse,
+    LoginPolicySet, UserAdd, UserModify, UserRemove, operation::Operation,
 };
 use serde_json::json;
 
@@ -132,11 +132,16 @@ fn batch(verb: UserOperation) -> Result<OperationBatch, Failure> {
         }
         UserOperation::Remove { name, force, operation } => {
             let question = format!(
-                "This removes user {} with all tokens and grants, and cancels the user's waiting jobs.",
+                "This removes user {} with all tokens and grants, cancels the user's waiting jobs, and suspends the \
+                 tokens that the user has made for others.",
                 visible_line(&name)
             );
-            OperationBatch::message(Operation::UserRemove(UserRemove { name }), operation)
-                .after(question, force)
+            let removal = if name.contains(':') {
+                Operation::ExternalUserRemove(ExternalUserRemove { subject: name })
+            } else {
+                Operation::UserRemove(UserRemove { name })
+            };
+            OperationBatch::message(removal, operation).after(question, force)
         }
     })
 }

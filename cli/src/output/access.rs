@@ -28,7 +28,7 @@ pub(crate) const GRANT_FIELDS: &[Field<GrantAdd>] = &[
 ];
 
 pub(crate) const TOKEN_DEFAULT: &[&str] =
-    &["user", "name", "project", "role", "expires", "expired", "creator", "last_used"];
+    &["user", "name", "project", "role", "expires", "expired", "creator", "last_used", "suspended"];
 pub(crate) const TOKEN_FIELDS: &[Field<ApiTokenInfo>] = &[
     field("user", "User", |it: &ApiTokenInfo| Value::text(&it.user)),
     field("name", "Token", |it: &ApiTokenInfo| Value::text(&it.name)),
@@ -39,6 +39,7 @@ pub(crate) const TOKEN_FIELDS: &[Field<ApiTokenInfo>] = &[
     field("expired", "Expired", |it: &ApiTokenInfo| Value::Bool(it.expires_ms <= wall_clock_ms())),
     field("creator", "Creator", |it: &ApiTokenInfo| Value::text(it.creator())),
     field("last_used", "LastUsed", |it: &ApiTokenInfo| Value::optional(it.last_used_ms, Value::Time)),
+    field("suspended", "Suspended", |it: &ApiTokenInfo| Value::Bool(it.suspended)),
 ];
 
 pub(crate) const OIDC_FIELDS: &[Field<OidcProvider>] = &[

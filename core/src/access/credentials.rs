@@ -5,9 +5,10 @@ use std::{collections::BTreeSet, fmt};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::Subject;
+use super::{Key, Record, Subject};
 use crate::{
     certificates::ClientRole,
+    edit::Edit,
     names::{GroupName, TokenName, UserName},
     params::REDACTED,
 };
@@ -76,6 +77,7 @@ pub struct LoginPolicy {
 pub struct Token {
     pub user: UserName,
     pub name: TokenName,
+    /// After [`SUSPENDED`] while the token is suspended.
     pub secret_sha256: Secret,
     pub role: Option<ClientRole>,
     pub project: Option<Uuid>,
@@ -84,6 +86,39 @@ pub struct Token {
     /// `None` if it is from before 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub creator: Option<Subject>,
+}
+
+/// Precedes the hash of a suspended token, as it does that of a locked password in shadow(5). No secret matches the result.
+pub(super) const SUSPENDED: char = '!';
+
+impl Token {
+    pub fn is_suspended(&self) -> bool {
+        self.secret_sha256.0.starts_with(SUSPENDED)
+    }
+
+    /// Returns the hash of its secret.
+    pub fn hash(&self) -> &str {
+        self.secret_sha256.0.trim_start_matches(SUSPENDED)
+    }
+
+    /// Returns `USER/TOKEN`.
+    pub fn full_name(&self) -> String {
+        format!("{}/{}", self.user, self.name)
+    }
+
+    fn replace(&self, after: Token) -> [Edit; 2] {
+        let key = Key::Token(self.secret_sha256.0.clone());
+        [Edit::AccessRemove { key }, Edit::AccessPut { record: Box::new(Record::Token(after)) }]
+    }
+
+    pub(crate) fn suspend(&self) -> [Edit; 2] {
+        self.replace(Token { secret_sha256: Secret(format!("{SUSPENDED}{}", self.hash())), ..self.clone() })
+    }
+
+    /// Makes it valid again, with whoever answers for it from now on as its creator.
+    pub(crate) fn resume(&self, creator: Option<Subject>) -> [Edit; 2] {
+        self.replace(Token { secret_sha256: Secret(self.hash().to_owned()), creator, ..self.clone() })
+    }
 }
 
 /// An OpenID Connect provider, and the cluster's registration there.

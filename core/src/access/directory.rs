@@ -5,7 +5,10 @@ use std::{fmt, sync::Arc};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Caller, CallerKind, LoginPolicy, OidcProvider, Project, Rights, Subject, Token, User};
+use super::{
+    Caller, CallerKind, LoginPolicy, OidcProvider, Project, Rights, Subject, Token, User,
+    credentials::SUSPENDED,
+};
 use crate::{names::UserName, shared_map::SharedMap};
 
 /// A user or a group that can have grants.
@@ -72,7 +75,7 @@ pub struct Access {
     /// Without the default project, unless that was modified.
     pub(crate) projects: SharedMap<Uuid, Project>,
     pub users: SharedMap<UserName, User>,
-    /// By the hash of the secret.
+    /// By [`Token::secret_sha256`].
     pub tokens: SharedMap<String, Token>,
     pub grants: SharedMap<Grantee, Grants>,
     pub oidc: Option<(Arc<OidcProvider>, Uuid)>,
@@ -126,6 +129,11 @@ impl Access {
         user.requires_second_factor.unwrap_or(self.login_policy.unwrap_or_default().requires_second_factor)
     }
 
+    /// Finds a token by the hash of its secret, even if it is suspended.
+    pub fn token(&self, hash: &str) -> Option<&Token> {
+        self.tokens.get(hash).or_else(|| self.tokens.get(&format!("{SUSPENDED}{hash}")))
+    }
+
     /// Finds a token by its caller's name, `USER/TOKEN`.
     pub fn token_named(&self, name: &str) -> Option<&Token> {
         self.tokens.values().find(|it| name.split_once('/') == Some((it.user.as_str(), it.name.as_str())))
@@ -145,8 +153,11 @@ impl Access {
         self.grants_of(caller).fold(Rights::default(), |rights, grants| rights.with(&grants.rights))
     }
 
-    /// Returns the caller and the rights of a token, unless its user is disabled.
+    /// Returns the caller and the rights of a token, unless it is suspended or its user is disabled.
     pub fn bearer(&self, token: &Token) -> Option<(Caller, Rights)> {
+        if token.is_suspended() {
+            return None;
+        }
         let user = self.users.get(&token.user)?.caller()?;
         let rights = self.rights_of(&user).narrowed(token.role, token.project);
         Some((

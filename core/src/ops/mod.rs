@@ -506,6 +506,8 @@ operations! {
     access::user_remove::UserRemove,
     access::token_add::TokenAdd,
     access::token_remove::TokenRemove,
+    access::token_resume::TokenResume,
+    access::external_user_remove::ExternalUserRemove,
     access::oidc_set::OidcSet,
     instance::apply::InstanceApply,
     network::apply::NetworkApply,

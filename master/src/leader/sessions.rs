@@ -115,6 +115,13 @@ impl Sessions {
         self.commit(handle, ended, None).await.map(|()| count)
     }
 
+    /// Ends all sessions of these users.
+    pub(crate) async fn end_of(&self, handle: &ClusterHandle, users: &[Subject]) -> Result<(), Status> {
+        let _turn = self.writing.lock().await;
+        let ended = self.keys(|it| users.contains(&it.subject));
+        if ended.is_empty() { Ok(()) } else { self.commit(handle, ended, None).await }
+    }
+
     fn keys(&self, is_meant: impl Fn(&Session) -> bool) -> Vec<String> {
         lock_read(&self.all).iter().filter(|(_, it)| is_meant(it)).map(|(key, _)| key.clone()).collect()
     }

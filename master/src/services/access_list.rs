@@ -47,13 +47,13 @@ pub(super) fn list(term: &LeaderState, call: &ClientRequest, cluster: &Cluster) 
             || caller.name == format!("{}/{}", token.user, token.name)
     };
     let mut tokens = Vec::new();
-    for (hash, token) in access.tokens.iter() {
+    for token in access.tokens.values() {
         if access
             .users
             .get(&token.user)
             .is_some_and(|user| is_managed(user) || (is_own(user) && is_in_reach(token)))
         {
-            tokens.push(convert::token_info(cluster, token, term.problems.token_use.last_ms(hash)));
+            tokens.push(convert::token_info(cluster, token, term.problems.token_use.last_ms(token.hash())));
         }
     }
     tokens.sort_by(|one, other| (&one.user, &one.name).cmp(&(&other.user, &other.name)));

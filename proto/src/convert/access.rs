@@ -285,6 +285,7 @@ pub fn token_info(cluster: &Cluster, token: &Token, last_used_ms: Option<u64>) -
         expires_ms: token.expires_ms,
         creator: token.creator.clone().write(),
         last_used_ms,
+        suspended: token.is_suspended(),
     }
 }
 

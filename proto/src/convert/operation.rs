@@ -180,6 +180,7 @@ operations! {
     DisksActivate { instance }
     DisksDeactivate { instance }
     DisksReplace { instance, new_secondary, on_primary, auto, placement }
+    ExternalUserRemove { subject }
     GrantAdd { subject, is_group, project, role }
     GrantRemove { subject, is_group, project }
     GroupAdd { name, alloc_policy, ipolicy }
@@ -248,6 +249,7 @@ operations! {
     TagsSet { object, tags }
     TokenAdd { user, name, secret_sha256, lifetime_ms, role, project }
     TokenRemove { user, name }
+    TokenResume { user, name }
     UserAdd { name, password_hash, groups, project, second_factor }
     UserModify { name, password_hash, add_groups, remove_groups, disabled, second_factor, reset_second_factor }
     UserRemove { name };

@@ -42,6 +42,36 @@ fn a_project_admin_manages_only_the_projects_members() {
 }
 
 #[test]
+fn the_tokens_that_a_removed_or_disabled_admin_has_made_are_suspended() {
+    let cluster = Cluster::up(1);
+    cluster.ok("project add shop");
+    let [ann, bob, cleo] =
+        ["ann", "bob", "cleo"].map(|name| Member::new(&cluster, name, "--project shop --role admin"));
+    ann.ok("user add --project shop --no-password shop.ci");
+    ann.ok("grant add --user shop.ci --project shop --role operator");
+    let [by_ann, by_bob, by_cleo] = [(&ann, "a"), (&bob, "b"), (&cleo, "c")].map(|(admin, name)| Member {
+        cluster: &cluster,
+        token: admin.ok(&format!("token add shop.ci {name}")).stdout.trim().to_owned(),
+    });
+    cluster.ok("user remove -f ann").says(&["suspended: shop.ci/a;"]);
+    cluster.ok("user modify bob --disable").says(&["suspended: shop.ci/b;"]);
+    // A namesake revives nothing.
+    cluster.ok("user add ann --no-password");
+    by_ann.refused("instance list", "shop.ci/a is suspended");
+    by_bob.refused("instance list", "shop.ci/b is suspended");
+    by_cleo.ok("instance list");
+    cluster.ok("cluster verify").says(&["token shop.ci/a: ETOKEN: is suspended"]);
+
+    by_cleo.refused("token resume shop.ci b", "role admin");
+    cleo.refused("token resume shop.ci c", "not suspended");
+    cleo.ok("token resume shop.ci b");
+    by_bob.ok("instance list");
+    cleo.ok("token remove shop.ci a");
+    let listed = cleo.ok("token list --no-headers --separator=: -o user,name,creator,suspended");
+    listed.says(&["shop.ci:b:password:cleo:N"]).does_not_say("shop.ci:a");
+}
+
+#[test]
 fn every_reduction_passes_a_drained_queue_and_ends_waiting_jobs() {
     let cluster = Cluster::up(1);
     cluster.ok("project add shop");

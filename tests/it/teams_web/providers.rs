@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::http::{Client, Reply};
 use crate::{
     harness::{
-        cluster::Cluster,
+        cluster::{Cluster, wait_for},
         python::{python, tests_dir},
         servers::Process,
     },
@@ -50,10 +50,16 @@ impl Lab {
 
     /// Configures the provider, and logs in with these replies.
     fn log_in(&self, path: &str, flags: &str, replies: &Value) -> Reply {
-        let (mut replies, issuer) = (replies.clone(), format!("{}{path}", self.origin));
-        replies["issuer"] = json!(issuer);
+        self.cluster
+            .ok(&format!("cluster oidc set --issuer {}{path} --client-id muster {flags}", self.origin));
+        self.log_in_again(path, replies)
+    }
+
+    /// Leaves the settings alone, whose change ends all sessions.
+    fn log_in_again(&self, path: &str, replies: &Value) -> Reply {
+        let mut replies = replies.clone();
+        replies["issuer"] = json!(format!("{}{path}", self.origin));
         fs::write(&self.replies, replies.to_string()).unwrap();
-        self.cluster.ok(&format!("cluster oidc set --issuer {issuer} --client-id muster {flags}"));
         let begun = Client::default().get(&self.web, "/console/sso").is(303);
         let query = begun.between("authorization?", "\r\n");
         let parameter = |name| query.split('&').find_map(|it| it.strip_prefix(name)).unwrap();
@@ -92,6 +98,29 @@ fn each_providers_line_in_the_manual_logs_its_user_in_by_a_group() {
         lab.console(lab.log_in(&path, &flags, case)).has(user);
         lab.cluster.ok(&format!("grant remove --group oidc:{group}"));
     }
+}
+
+#[test]
+fn the_removal_of_a_user_ends_the_sessions_of_single_sign_on() {
+    let lab = Lab::start();
+    lab.cluster.ok(&format!("cluster oidc set --issuer {} --client-id muster --name-claim sub", lab.origin));
+    lab.cluster.ok("grant add --group oidc:staff --role reader");
+    lab.cluster.ok("grant add --user oidc:bob --role admin");
+    lab.cluster.ok("user add ann --no-password");
+    let session = |name: &str| {
+        let replies = json!({ "id_token": { "sub": name, "groups": ["staff"] } });
+        let login = lab.log_in_again("", &replies).is(303);
+        Client::default().with("Cookie", login.between("set-cookie: ", ";"))
+    };
+    let [ann, bob, cleo, dana] = ["ann", "bob", "cleo", "dana"].map(session);
+    for (name, browser) in [("ann", ann), ("oidc:bob", bob), ("oidc:cleo", cleo)] {
+        browser.get(&lab.web, "/console").is(200);
+        lab.cluster.ok(&format!("user remove -f {name}"));
+        wait_for("the session has ended", || browser.get(&lab.web, "/console").status != 200);
+    }
+    dana.get(&lab.web, "/console").is(200);
+    lab.cluster.ok("grant list").does_not_say("bob");
+    lab.cluster.gnt("user remove -f local:root").exits(1);
 }
 
 #[test]

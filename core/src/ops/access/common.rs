@@ -8,7 +8,7 @@ use crate::{
     edit::Edit,
     locks::{LockName, Locks},
     model::Cluster,
-    names::{ProjectName, UserName},
+    names::{ProjectName, TokenName, UserName},
     ops::{CheckInput, Plan, Refusal},
 };
 
@@ -47,20 +47,29 @@ pub(super) fn refuse_outside(cluster: &Cluster, user: &User, what: &str) -> Resu
     )))
 }
 
-/// Names the tokens of other users that someone has made, and that outlast that person's access.
-pub(super) fn created_tokens_warning(cluster: &Cluster, name: &UserName) -> Option<String> {
-    let is_by_user =
-        |creator: &Subject| creator.kind == CallerKind::Password && creator.name == name.as_str();
-    let tokens = cluster
-        .access
-        .tokens
-        .values()
-        .filter(|it| it.user != *name && it.creator.as_ref().is_some_and(is_by_user));
-    let mut names = Vec::from_iter(tokens.map(|it| format!("{}/{}", it.user, it.name)));
+/// Suspends the tokens that someone has made for other users. Whoever makes a token sees its secret.
+pub(super) fn suspend_tokens_by(mut plan: Plan, cluster: &Cluster, creator: &Subject) -> Plan {
+    let mut names = Vec::new();
+    for token in cluster.access.tokens.values() {
+        let is_own = *creator == stored(&token.user);
+        if token.creator.as_ref() == Some(creator) && !is_own && !token.is_suspended() {
+            plan.edits.extend(token.suspend());
+            names.push(token.full_name());
+        }
+    }
     names.sort();
-    (!names.is_empty()).then(|| {
-        format!("{name} has made these tokens for others, and they stay valid: {}", names.join(", "))
-    })
+    if !names.is_empty() {
+        plan.warnings.push(format!(
+            "the tokens that {creator} has made for others are suspended: {}; replace them, or run gnt-token resume",
+            names.join(", ")
+        ));
+    }
+    plan
+}
+
+/// Returns the subject of a stored user.
+pub(super) fn stored(name: &UserName) -> Subject {
+    Subject { kind: CallerKind::Password, name: name.to_string() }
 }
 
 pub(super) fn put_user(user: User) -> Result<Plan, Refusal> {
@@ -109,4 +118,17 @@ pub(super) fn remove_tokens(
 ) -> impl Iterator<Item = Edit> {
     let tokens = cluster.access.tokens.iter().filter(move |(_, token)| is_meant(token));
     tokens.map(|(hash, _)| Edit::AccessRemove { key: Key::Token(hash.clone()) })
+}
+
+/// Looks up a token of a user whom the job's caller manages, or of the caller.
+pub(super) fn token<'a>(
+    given: CheckInput<'a>,
+    user: &UserName,
+    name: &TokenName,
+) -> Result<&'a Token, Refusal> {
+    if given.context.is_confined {
+        managed_user(given, user)?;
+    }
+    let found = given.cluster.access.tokens.values().find(|it| it.user == *user && it.name == *name);
+    found.ok_or_else(|| Refusal::not_found(format!("user {user} has no token {name}: see gnt-token list")))
 }

@@ -1,6 +1,7 @@
 //! Operations on projects, grants, users and tokens.
 
 mod common;
+pub(super) mod external_user_remove;
 pub(super) mod grant_add;
 pub(super) mod grant_remove;
 pub(super) mod login_policy_set;
@@ -11,6 +12,7 @@ pub(super) mod project_remove;
 pub(super) mod project_settings;
 pub(super) mod token_add;
 pub(super) mod token_remove;
+pub(super) mod token_resume;
 pub(super) mod user_add;
 pub(super) mod user_modify;
 pub(super) mod user_remove;

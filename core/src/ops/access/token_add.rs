@@ -60,7 +60,7 @@ impl Operation for TokenAdd {
         let TokenAdd { user, name, secret_sha256, lifetime_ms, role, project } = self.clone();
         common::managed_user(given, &user)?;
         let own = Vec::from_iter(access.tokens.values().filter(|it| it.user == user));
-        if own.iter().any(|it| it.name == name) || access.tokens.contains_key(&secret_sha256.0) {
+        if own.iter().any(|it| it.name == name) || access.token(&secret_sha256.0).is_some() {
             return Err(Refusal::already_exists(
                 "a token with this name or this secret already exists: remove it first".to_owned(),
             ));

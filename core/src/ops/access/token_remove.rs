@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::common;
 use crate::{
+    access::Key,
+    edit::Edit,
     locks::Locks,
     model::Cluster,
     names::{TokenName, UserName},
@@ -47,15 +49,8 @@ impl Operation for TokenRemove {
     }
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
-        if given.context.is_confined {
-            common::managed_user(given, &self.user)?;
-        }
-        let mut edits =
-            common::remove_tokens(given.cluster, |it| it.user == self.user && it.name == self.name);
-        let unknown = || {
-            Refusal::not_found(format!("user {} has no token {}: see gnt-token list", self.user, self.name))
-        };
-        Ok(Plan::new().edit(edits.next().ok_or_else(unknown)?))
+        let key = Key::Token(common::token(given, &self.user, &self.name)?.secret_sha256.0.clone());
+        Ok(Plan::new().edit(Edit::AccessRemove { key }))
     }
 
     fn plan(&self, _given: CheckInput<'_>, plan: &Plan) -> Plan {

@@ -116,7 +116,7 @@ impl Operation for UserModify {
         user.disabled = disabled.unwrap_or(user.disabled);
         let mut plan = common::put_user(user)?;
         if disabled == Some(true) {
-            plan.warnings.extend(common::created_tokens_warning(given.cluster, &name));
+            plan = common::suspend_tokens_by(plan, given.cluster, &common::stored(&name));
         }
         Ok(plan)
     }

@@ -1,10 +1,11 @@
 //! OP_USER_REMOVE: removes a user with its tokens and grants, so that a later user of that name inherits nothing.
+//! The tokens that the user has made for others are suspended.
 
 use serde::{Deserialize, Serialize};
 
 use super::common;
 use crate::{
-    access::{CallerKind, Grantee, Key, Subject},
+    access::{Grantee, Key},
     edit::Edit,
     locks::Locks,
     model::Cluster,
@@ -49,13 +50,10 @@ impl Operation for UserRemove {
 
     fn check(&self, given: CheckInput<'_>) -> Result<Plan, Refusal> {
         common::managed_user(given, &self.name)?;
-        let subject = Subject { kind: CallerKind::Password, name: self.name.to_string() };
+        let subject = common::stored(&self.name);
+        let plan = common::suspend_tokens_by(Plan::new(), given.cluster, &subject);
         let keys = [Key::Grants(Grantee { is_group: false, subject }), Key::User(self.name.clone())];
         let tokens = common::remove_tokens(given.cluster, |token| token.user == self.name);
-        let plan = Plan {
-            warnings: Vec::from_iter(common::created_tokens_warning(given.cluster, &self.name)),
-            ..Plan::new()
-        };
         Ok(tokens.chain(keys.map(|key| Edit::AccessRemove { key })).fold(plan, Plan::edit))
     }
 

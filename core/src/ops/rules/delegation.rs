@@ -6,8 +6,8 @@ use crate::{
     model::Cluster,
     names::{OsName, ProjectName},
     ops::{
-        FactorRule, GrantAdd, GrantRemove, Op, OsAdd, OsCapture, OsRemove, TokenAdd, TokenRemove, UserAdd,
-        UserModify, UserRemove, common::lookup,
+        FactorRule, GrantAdd, GrantRemove, Op, OsAdd, OsCapture, OsRemove, TokenAdd, TokenRemove,
+        TokenResume, UserAdd, UserModify, UserRemove, common::lookup,
     },
 };
 
@@ -92,7 +92,8 @@ impl Op {
         let (Op::UserModify(UserModify { name: user, .. })
         | Op::UserRemove(UserRemove { name: user })
         | Op::TokenAdd(TokenAdd { user, .. })
-        | Op::TokenRemove(TokenRemove { user, .. })) = self
+        | Op::TokenRemove(TokenRemove { user, .. })
+        | Op::TokenResume(TokenResume { user, .. })) = self
         else {
             return Ok(None);
         };

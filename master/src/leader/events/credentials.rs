@@ -70,16 +70,16 @@ impl TokenUse {
         }
         let change = |uses: &mut Uses| {
             uses.extend(saving.clone());
-            uses.retain(|hash, _| cluster.access.tokens.contains_key(hash));
+            uses.retain(|hash, _| cluster.access.token(hash).is_some());
             Ok(())
         };
         self.stored.update(handle, change).await?;
         // A token that is newer than this configuration stays for the next commit.
         let latest = handle.cluster()?;
         let stored = self.stored.get();
-        lock(&self.seen).retain(|hash, _| latest.access.tokens.contains_key(hash));
+        lock(&self.seen).retain(|hash, _| latest.access.token(hash).is_some());
         lock(&self.unsaved)
-            .retain(|hash, at_ms| latest.access.tokens.contains_key(hash) && stored.get(hash) != Some(at_ms));
+            .retain(|hash, at_ms| latest.access.token(hash).is_some() && stored.get(hash) != Some(at_ms));
         Ok(())
     }
 

@@ -3,7 +3,15 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use muster_core::{edit::ConfigPart, engine::Job, hooks::Env, model::Cluster, names::NodeName, ops::Op};
+use muster_core::{
+    access::{CallerKind, Grantee, Key, Subject},
+    edit::ConfigPart,
+    engine::Job,
+    hooks::Env,
+    model::Cluster,
+    names::NodeName,
+    ops::Op,
+};
 use muster_host::{error_chain, lock};
 
 use crate::{
@@ -46,6 +54,35 @@ pub(crate) fn accept_renewals<'a>(term: &LeaderState, names: impl Iterator<Item 
     }
 }
 
+/// Ends the sessions of the users that a commit has removed. The provider's users count as removed with their last grant, and with
+/// a stored user of their name, who is most likely the same person. Nobody waits for it.
+fn end_sessions(term: &Arc<LeaderState>, cluster: &Cluster, touched: &BTreeSet<ConfigPart>) {
+    let mut removed = Vec::new();
+    for part in touched {
+        let ConfigPart::Access(key) = part else { continue };
+        if cluster.access.get(key).is_some() {
+            continue;
+        }
+        if let Key::User(name) = key {
+            let kinds = [CallerKind::Password, CallerKind::Oidc];
+            removed.extend(kinds.map(|kind| Subject { kind, name: name.to_string() }));
+        } else if let Key::Grants(Grantee { is_group: false, subject }) = key
+            && subject.kind == CallerKind::Oidc
+        {
+            removed.push(subject.clone());
+        }
+    }
+    if removed.is_empty() {
+        return;
+    }
+    let term = term.clone();
+    tokio::spawn(async move {
+        if let Err(error) = term.sessions.end_of(&term.handle, &removed).await {
+            tracing::error!(error = error.message(), "could not end the sessions of a removed user");
+        }
+    });
+}
+
 /// Follows a commit that is durable: who is accepted, who is dialled, what nodes are told.
 /// Scripts hear of it where it `is_news`.
 pub(crate) async fn follow(master: &Master, touched: &BTreeSet<ConfigPart>, is_news: bool) {
@@ -69,6 +106,7 @@ pub(crate) async fn follow(master: &Master, touched: &BTreeSet<ConfigPart>, is_n
     settled.extend(term.enrolment.follow(&cluster, touched));
     settled.extend(term.host_facts.follow(&cluster, touched));
     term.watcher.follow(&cluster, touched);
+    end_sessions(term, &cluster, touched);
     term.handle.nodes.follow(&cluster, touched);
     accept_renewals(term, touched.iter().filter_map(ConfigPart::node));
     if touched.iter().any(|part| matches!(part, ConfigPart::All | ConfigPart::Node(_))) {

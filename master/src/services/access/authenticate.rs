@@ -154,13 +154,16 @@ fn asserted(
 }
 
 fn token(access: &Access, hash: &str) -> Result<(Caller, Rights), Status> {
-    let token = access.tokens.get(hash).ok_or_else(|| {
+    let token = access.token(hash).ok_or_else(|| {
         Status::unauthenticated("the token or session is unknown, has ended or was revoked")
     })?;
     let refused =
         |why: &str| Status::unauthenticated(format!("the token {}/{} {why}", token.user, token.name));
     if wall_clock_ms() >= token.expires_ms {
         return Err(refused(&format!("expired at {}", timestamp(token.expires_ms))));
+    }
+    if token.is_suspended() {
+        return Err(refused("is suspended: ask an admin for a new one, or to resume it"));
     }
     access.bearer(token).ok_or_else(|| refused("belongs to a disabled user"))
 }

@@ -23,6 +23,7 @@ pub(crate) const ALL: &[&Action] = &[
     &REMOVE_GRANT,
     &ADD_TOKEN,
     &REMOVE_TOKEN,
+    &RESUME_TOKEN,
 ];
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -161,7 +162,8 @@ pub(crate) const REMOVE_USER: Action = Action {
     scope: Scope::Cluster(Tab::ACCESS),
     name: "remove-user",
     title: "Remove user",
-    about: "Also removes the user's tokens and grants, ends open sessions and consoles, and cancels waiting jobs.",
+    about: "Also removes the user's tokens and grants, ends open sessions and consoles, cancels waiting jobs, and \
+            suspends the tokens that the user has made for others.",
     is_harsh: true,
     row: &ops::UserRemove::ROW,
     fields: &[USER],
@@ -268,6 +270,22 @@ pub(crate) const ADD_TOKEN: Action = Action {
             lifetime_ms: days.map_or(0, u64::from) * DAY_MS,
             role: form.text("role"),
             project: form.text("project"),
+        }))
+    },
+};
+
+pub(crate) const RESUME_TOKEN: Action = Action {
+    scope: Scope::Cluster(Tab::ACCESS),
+    name: "resume-token",
+    title: "Resume token",
+    about: "Everybody who knows the token's secret gets its access back, also a removed user who has made it.",
+    is_harsh: true,
+    row: &ops::TokenResume::ROW,
+    fields: &[USER, required("name", "Token", "", Kind::Fixed)],
+    operation: |_, form| {
+        Ok(Operation::TokenResume(v1::TokenResume {
+            user: form.value("user").to_owned(),
+            name: form.value("name").to_owned(),
         }))
     },
 };

@@ -9,8 +9,8 @@ use crate::{
     answer::Refusal,
     console::{
         actions::access::{
-            ADD_GRANT, ADD_TOKEN, ADD_USER, EDIT_USER, REMOVE_GRANT, REMOVE_TOKEN, REMOVE_USER, SET_PASSWORD,
-            SET_POLICY,
+            ADD_GRANT, ADD_TOKEN, ADD_USER, EDIT_USER, REMOVE_GRANT, REMOVE_TOKEN, REMOVE_USER, RESUME_TOKEN,
+            SET_PASSWORD, SET_POLICY,
         },
         request::PageRequest,
         ui::{Page, Severity, Tab, badge, facts, link, message, moment, name, section, table, text},
@@ -95,15 +95,19 @@ fn user(visit: &PageRequest, user: &UserInfo) -> [Html; 5] {
 }
 
 fn token(visit: &PageRequest, token: &ApiTokenInfo) -> [Html; 8] {
+    let which = [("user", token.user.as_str()), ("name", token.name.as_str())];
     [
-        name(&token.name),
+        html! { (name(&token.name)) @if token.suspended { " " (badge(Severity::Warning, "suspended")) } },
         name(&token.user),
         name(token.role.as_deref().unwrap_or("the user's")),
         name(token.project.as_deref().unwrap_or("the user's")),
         name(token.creator().trim_start_matches("password:")),
         token.last_used_ms.map(moment).unwrap_or_default(),
         html! { (moment(token.expires_ms)) @if token.expires_ms <= wall_clock_ms() { " " (badge(Severity::Warning, "expired")) } },
-        REMOVE_TOKEN.button_with(visit, "", "Revoke", &[("user", &token.user), ("name", &token.name)]),
+        html! {
+            @if token.suspended { (RESUME_TOKEN.button_with(visit, "", "Resume", &which)) }
+            (REMOVE_TOKEN.button_with(visit, "", "Revoke", &which))
+        },
     ]
 }
 

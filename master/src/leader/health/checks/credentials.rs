@@ -34,7 +34,9 @@ pub(super) fn credential_findings(
     }
     for (hash, token) in cluster.access.tokens.iter() {
         let is_enabled = cluster.access.users.get(&token.user).is_some_and(|user| !user.disabled);
-        if is_enabled && let Some(used_ms) = term.problems.token_use.last_ms(hash) {
+        if token.is_suspended() {
+            suspension_findings(token, now_ms, findings);
+        } else if is_enabled && let Some(used_ms) = term.problems.token_use.last_ms(hash) {
             token_findings(token, used_ms, now_ms, findings);
         }
     }
@@ -83,6 +85,15 @@ fn token_findings(token: &Token, used_ms: u64, now_ms: u64, findings: &mut Findi
         expiry(*expires_ms, now_ms)
     );
     findings.warning("token", format!("{user}/{name}"), VerifyCode::Token, text);
+}
+
+fn suspension_findings(token: &Token, now_ms: u64, findings: &mut Findings) {
+    let Token { user, name, expires_ms, .. } = token;
+    if now_ms < *expires_ms {
+        let text =
+            format!("is suspended; run gnt-token remove {user} {name}, or gnt-token resume {user} {name}");
+        findings.warning("token", token.full_name(), VerifyCode::Token, text);
+    }
 }
 
 fn console_findings(server: &str, dates: v1::CertificateDates, now_ms: u64, findings: &mut Findings) {
