@@ -63,6 +63,7 @@ impl AgentService for AgentGrpc {
             serial_seen: member.as_ref().map_or(0, |member| member.serial_seen),
             epoch_seen: member.as_ref().map_or(0, |member| member.epoch_seen),
             facts_serial: self.0.facts().serial(),
+            access: self.0.facts().register(),
             hooks_only: !self.0.runs_guests(),
             ..of_parts
         }))

@@ -27,6 +27,8 @@ use muster_proto::{
 use serde::{Deserialize, Serialize};
 use tonic::Status;
 
+use crate::access_register::RegisterFile;
+
 /// Scripts of any user may read the facts.
 const DATA_DIR_MODE: u32 = 0o755;
 /// The name of the link to the master's socket.
@@ -56,6 +58,7 @@ pub struct Facts {
     clients: BTreeMap<Fingerprint, ClientRole>,
     hooks_version: HooksVersion,
     simulate_load: bool,
+    access: Option<Vec<u64>>,
 }
 
 fn wrong(error: impl std::fmt::Display) -> Status {
@@ -99,6 +102,7 @@ impl Facts {
             clients: wire.clients.iter().map(client).collect::<Result<_, _>>()?,
             hooks_version: wire.hooks_version.and_then(version_from_wire).unwrap_or_default(),
             simulate_load: wire.simulate_load,
+            access: wire.access.map(|register| register.digests),
         })
     }
 
@@ -167,6 +171,7 @@ pub struct FactStore {
     writing: Mutex<()>,
     /// What is on disk; locked for copies only, since calls ask for it that must not wait for a disk.
     kept: Mutex<FactsRecord>,
+    register: RegisterFile,
 }
 
 impl FactStore {
@@ -185,8 +190,9 @@ impl FactStore {
             read => read?.map(FactsRecord::checked).unwrap_or_default(),
         };
         let kept = FactsRecord { simulate_load: record.with_file_name(SIMULATED_MARKER).exists(), ..kept };
-        let store =
-            FactStore { data_dir, record, master_socket, writing: Mutex::default(), kept: Mutex::new(kept) };
+        let register = RegisterFile::open(record.with_file_name("access.json"))?;
+        let (writing, kept) = (Mutex::default(), Mutex::new(kept));
+        let store = FactStore { data_dir, record, master_socket, writing, kept, register };
         store.link_socket()?;
         Ok(store)
     }
@@ -199,6 +205,17 @@ impl FactStore {
     /// The serial of the facts on disk; 0 where there are none.
     pub fn serial(&self) -> u64 {
         self.kept().serial
+    }
+
+    /// The register of access, dated by the last facts that are known to have confirmed it.
+    pub(crate) fn register(&self) -> Option<v1::AccessRegister> {
+        let confirmed = {
+            let kept = self.kept();
+            (kept.epoch, kept.serial)
+        };
+        let register = self.register.get()?;
+        let (epoch, serial) = confirmed.max((register.epoch, register.serial));
+        Some(v1::AccessRegister { epoch, serial, ..register })
     }
 
     /// Whether the cluster has the fake hypervisor.
@@ -236,6 +253,7 @@ impl FactStore {
         if (epoch, facts.serial) < (kept_epoch, kept_serial) {
             return Ok(kept_serial);
         }
+        self.register.put(epoch, facts.serial, facts.access.as_deref())?;
         make_dir(&self.data_dir, DATA_DIR_MODE)?;
         for (name, text) in FILES.into_iter().zip(facts.texts()) {
             let path = self.data_dir.join(name);
@@ -266,6 +284,7 @@ impl FactStore {
     pub fn clear(&self) -> Result<(), FileError> {
         let _writing = self.writing();
         remove_file_durably(&self.record)?;
+        self.register.clear()?;
         self.mark_simulated(false)?;
         *self.kept() = FactsRecord::default();
         for name in FILES {
@@ -327,6 +346,7 @@ mod tests {
             master_ip: None,
             master_netdev: None,
             simulate_load: false,
+            access: None,
         }
     }
 

@@ -14,6 +14,7 @@
 //! The unix socket is served in every state. Each state is stored on disk: `enrolment.json` while pending, `node.json`
 //! while enrolled ([`Memberships`]). The daemon may die between any two steps.
 
+mod access_register;
 mod admission;
 mod agent;
 mod agent_service;

@@ -4958,6 +4958,9 @@ pub struct HelloResponse {
     /// The protocols that the node speaks.
     #[prost(message, optional, tag = "8")]
     pub protocols: ::core::option::Option<ProtocolRange>,
+    /// Unset if it has none.
+    #[prost(message, optional, tag = "15")]
+    pub access: ::core::option::Option<AccessRegister>,
 }
 /// A master daemon that can be made a master candidate.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5017,6 +5020,20 @@ pub struct Facts {
     /// The cluster has the fake hypervisor, so the node simulates its load.
     #[prost(bool, tag = "10")]
     pub simulate_load: bool,
+    /// Unset while the cluster has the level of release 0.4.0.
+    #[prost(message, optional, tag = "11")]
+    pub access: ::core::option::Option<AccessRegister>,
+}
+/// The digests of the credentials and rights that are valid. A restored master revives none that the newest register lacks.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccessRegister {
+    #[prost(fixed64, repeated, tag = "1")]
+    pub digests: ::prost::alloc::vec::Vec<u64>,
+    /// Of the last facts in which the node is known to have got these digests. Set only by a node.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    #[prost(uint64, tag = "3")]
+    pub serial: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeFact {

@@ -9,6 +9,7 @@ mod credentials;
 mod directory;
 mod project;
 mod quota;
+mod register;
 mod rights;
 
 pub use self::{
@@ -18,5 +19,6 @@ pub use self::{
     directory::{Access, Grantee, Grants, Key, Record},
     project::{Ability, Allowed, DEFAULT_PROJECT, Project, ProjectRef},
     quota::{Quota, Resource, Usage},
+    register::{Register, Withdrawal},
     rights::{Denial, Need, Principal, Rights, decide},
 };

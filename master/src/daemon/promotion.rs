@@ -20,6 +20,7 @@ use uuid::Uuid;
 
 use super::{
     listeners::Listeners,
+    restored_access,
     start_error::{StartError, system},
 };
 use crate::{
@@ -96,7 +97,7 @@ impl Promotion<'_> {
         let (commands, waiting) = Commands::new(driver_thread::COMMANDS_MAX);
         let term = Arc::new(self.term(view, commands, &records, cluster.as_ref())?);
         let mut stale = Vec::new();
-        if let Some(cluster) = &cluster {
+        if let Some(cluster) = &mut cluster {
             stale = self.meet_nodes(&term, &mut store, cluster, &records).await?;
         }
         let queue = optional_record(&records, keys::QUEUE)?;
@@ -237,7 +238,7 @@ impl Promotion<'_> {
         &self,
         term: &LeaderState,
         store: &mut MasterStore,
-        cluster: &Cluster,
+        cluster: &mut Cluster,
         records: &Records,
     ) -> Result<Vec<String>, StartError> {
         // Before any node is met, whose words are newer.
@@ -259,6 +260,9 @@ impl Promotion<'_> {
                 Ok::<_, StartError>(epoch)
             };
             check_at_start(&term.handle.nodes, cluster, &path, now, is_alone, pass).await?;
+        }
+        if records.contains_key(keys::ACCESS_UNCONFIRMED) {
+            restored_access::withdraw(term, store, cluster).await?;
         }
         if is_alone {
             self.candidate.has_taken_over()?;

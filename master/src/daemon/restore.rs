@@ -169,6 +169,13 @@ fn summary(config: &Config, file: &Path, restored: &Restored, untold: Option<Fin
             format!("remote {name} is read-only until you run gnt-backup remote take-over {name}")
         }),
     );
+    if !cluster.access.users.is_empty() {
+        lines.push(
+            "at its start, the master disables the users and suspends the tokens that were revoked after the backup; all of \
+             them, unless most nodes answer and know. See gnt-user list and gnt-token list"
+                .to_owned(),
+        );
+    }
     let is_other = |node: &&Node| node.master_candidate && node.name != config.name;
     let others: Vec<&str> = cluster.nodes.values().filter(is_other).map(|node| node.name.as_str()).collect();
     if !others.is_empty() {

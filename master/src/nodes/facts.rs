@@ -6,8 +6,8 @@ use std::{
     time::Duration,
 };
 
-use muster_core::{hypervisor::HypervisorKind, model::Cluster};
-use muster_host::tasks;
+use muster_core::{access::Register, hypervisor::HypervisorKind, model::Cluster};
+use muster_host::{Level, tasks};
 use muster_proto::{convert::hooks::version_to_wire, v1};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
@@ -23,14 +23,19 @@ use super::{
 /// commits one push stands for.
 const PUSH_PAUSE: u32 = 10;
 /// Background pushes are spread over this much time for each node. The facts list all nodes, so pushing each commit to each
-/// node at once would cost the square of their number. A change of the accepted clients does not wait.
+/// node at once would cost the square of their number. A change of access does not wait.
 const SPREAD_PER_NODE: Duration = Duration::from_millis(20);
 /// Pause before facts that a connected node did not take are sent again.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
-/// The facts that scripts may see of a configuration.
-pub(super) fn facts_of(cluster: &Cluster) -> v1::Facts {
+/// The facts that scripts may see of a configuration, and its register of access.
+pub(super) fn facts_of(cluster: &Cluster, level: Level) -> v1::Facts {
+    let register = || v1::AccessRegister {
+        digests: Register::of(cluster).0.into_iter().collect(),
+        ..v1::AccessRegister::default()
+    };
     v1::Facts {
+        access: (level == Level::CURRENT).then(register),
         simulate_load: cluster.hypervisor == HypervisorKind::Fake,
         serial: cluster.serial,
         cluster_name: cluster.name.as_str().to_owned(),

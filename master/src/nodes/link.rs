@@ -60,6 +60,7 @@ pub struct NodeInfo {
     pub hook_set: Option<String>,
     /// The fingerprint of the master key that it was told to obey.
     pub master_key: String,
+    pub access: Option<Arc<v1::AccessRegister>>,
 }
 
 impl NodeInfo {
@@ -308,6 +309,7 @@ async fn greet(shared: &Shared, name: &NodeName, channel: &PacedChannel) -> Resu
         facts_serial: answer.facts_serial,
         hooks_only: answer.hooks_only,
         hook_set: answer.hook_set,
+        access: answer.access.map(Arc::new),
         master_key,
     })
 }

@@ -87,7 +87,7 @@ impl NodeRegistry {
     /// Takes over a configuration: nodes, accepted certificates, serial and facts.
     pub fn update(&self, cluster: &Cluster) {
         self.meet(cluster);
-        self.set_facts(facts_of(cluster));
+        self.set_facts(facts_of(cluster, self.level()));
     }
 
     /// Follows a commit, which touched these parts: the nodes hear only of what concerns them.
@@ -104,7 +104,7 @@ impl NodeRegistry {
         if touched.iter().any(|part| self.inner.shared.is_news(cluster, part)) {
             self.inner.shared.facts_serial.send_replace(cluster.serial);
         }
-        if touched.iter().any(|part| matches!(part, ConfigPart::Client(_))) {
+        if touched.iter().any(|part| matches!(part, ConfigPart::Client(_) | ConfigPart::Access(_))) {
             self.inner.shared.urgent_facts.send_replace(());
         }
     }

@@ -67,7 +67,7 @@ pub(super) struct Shared {
     pub(super) trust: ArcSwapOption<v1::Trust>,
     /// The serial of the last commit that changed what scripts read; 0 before there is a cluster.
     pub(super) facts_serial: watch::Sender<u64>,
-    /// Signaled when the accepted clients change, which nodes must learn at once.
+    /// Signaled when the accepted clients or other access change, which nodes must learn at once.
     pub(super) urgent_facts: watch::Sender<()>,
     /// What was sent last.
     facts: Mutex<Option<Arc<v1::Facts>>>,
@@ -113,7 +113,8 @@ impl Shared {
         let wanted = *self.facts_serial.borrow();
         let mut made = lock(&self.facts);
         if made.as_ref().is_none_or(|made| made.serial < wanted) {
-            *made = self.settings.view.cluster().map(|cluster| Arc::new(facts_of(&cluster)));
+            let level = self.settings.level.get();
+            *made = self.settings.view.cluster().map(|cluster| Arc::new(facts_of(&cluster, level)));
         }
         made.clone().filter(|_| wanted > 0)
     }
@@ -132,13 +133,14 @@ impl Shared {
             return true;
         };
         match touched {
-            ConfigPart::All | ConfigPart::Node(_) | ConfigPart::Client(_) => true,
+            ConfigPart::All | ConfigPart::Node(_) | ConfigPart::Client(_) | ConfigPart::Access(_) => true,
             // Every commit has a new serial, which is no news.
             ConfigPart::Globals => {
                 let address = cluster.master_address.as_ref();
                 let master_ip = address.map(|address| address.ip.ip().to_string());
                 let master_netdev = address.map(|address| address.netdev.clone());
                 made.cluster_name != cluster.name.as_str()
+                    || (made.access.is_none() && self.settings.level.get() == muster_host::Level::CURRENT)
                     || made.master_node != cluster.master.as_str()
                     || made.hooks_version != Some(version_to_wire(cluster.hooks.version))
                     || (&made.master_ip, &made.master_netdev) != (&master_ip, &master_netdev)
@@ -155,7 +157,6 @@ impl Shared {
             | ConfigPart::Network(_)
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
-            | ConfigPart::Access(_)
             | ConfigPart::Pools
             | ConfigPart::BackupSchedules
             | ConfigPart::Remotes

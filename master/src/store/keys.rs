@@ -24,6 +24,8 @@ pub const COMMITS_LOST: &str = "commits_lost";
 pub const RECOVERY_SUSPENDED: &str = "recovery_suspended";
 /// The parts of the configuration that have not been compared with the nodes since then.
 pub const UNCONFIRMED: &str = "unconfirmed";
+/// Exists from a restore until the master has withdrawn the access that was revoked after the backup.
+pub const ACCESS_UNCONFIRMED: &str = "unconfirmed_access";
 /// The nodes that have a known reason to be silent.
 pub const RECOVERY_EXCUSES: &str = "recovery_excuses";
 /// The progress of an unfinished roll.

@@ -27,7 +27,7 @@ use rusqlite::{Connection, OpenFlags};
 
 use super::{
     batch::{Batch, Records, StoreError},
-    cluster::{ClusterRecordError, cluster_from, jobs_from},
+    cluster::{ClusterRecordError, cluster_from, jobs_from, with_prefix},
     files::{
         COMPANIONS, DirectoryLock, SUFFIX_RESTORE, beside, directory_of, publish, remove_leftovers,
         sync_directory,
@@ -111,7 +111,10 @@ pub fn restore(
         ];
         puts.extend(lost_commit_records(&cluster));
         puts.extend(read_only_remotes(&cluster));
-        amend(&copy, &Batch { puts, ..Batch::default() })?;
+        puts.push((keys::ACCESS_UNCONFIRMED.to_owned(), encode(&true)));
+        // Any of them may have been ended since.
+        let deletes = with_prefix(&contents.records, keys::SESSION).map(|(key, _)| key.clone()).collect();
+        amend(&copy, &Batch { puts, deletes, ..Batch::default() })?;
         let kept = set_aside(store, moment)?;
         publish(&copy, store)?;
         Ok(Restored { cluster, jobs, finished, archived: contents.archived, kept })

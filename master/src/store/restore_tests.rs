@@ -46,6 +46,7 @@ fn a_restore_keeps_the_present_store_and_puts_the_backup_in_its_place() {
     let mut then = store.load().unwrap();
     // Whoever had the store of before is of the past.
     then.insert(keys::GENERATION.to_owned(), encode(&4));
+    then.insert(keys::ACCESS_UNCONFIRMED.to_owned(), encode(&true));
     then.insert(keys::UNCONFIRMED.to_owned(), encode(&muster_core::model::Unconfirmed::all(&cluster())));
     for number in 1..=5 {
         store.commit(&Batch { puts: vec![("a".to_owned(), encode(&number))], ..Batch::default() }).unwrap();
@@ -180,6 +181,7 @@ fn a_file_copied_by_hand_is_restored_with_the_log_beside_it() {
     let mut restored = SqliteStore::open(&path).unwrap().load().unwrap();
     restored.insert(keys::GENERATION.to_owned(), now[keys::GENERATION].clone());
     assert!(restored.remove(keys::UNCONFIRMED).is_some());
+    assert!(restored.remove(keys::ACCESS_UNCONFIRMED).is_some());
     assert_eq!(restored, now);
 }
 

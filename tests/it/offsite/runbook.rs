@@ -173,6 +173,9 @@ mod long {
             assert_eq!(GUESTS.map(|name| disks(&new, name)[0][1 << 20]), [1, 2, 3, 4, 5]);
             wait_for("verify has no errors", || new.gnt("cluster verify").status.success());
             new.gnt("instance remove -f retired").exits(1).says(&["10-deny", "kept"]);
+            vault.sh(&new, "MUSTER_TOKEN=$(cat token) gnt-instance list").exits(1).says(&["is suspended"]);
+            new.ok("user modify --enable alice");
+            new.ok("token resume alice laptop");
             vault
                 .sh(&new, "MUSTER_TOKEN=$(cat token) gnt-instance list; gnt-os add setup setup.iso")
                 .exits(0)

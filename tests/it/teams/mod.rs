@@ -8,6 +8,7 @@ mod matrix;
 mod members;
 mod quotas;
 mod raw;
+mod restored;
 mod results;
 mod self_service;
 

@@ -208,7 +208,8 @@ fn backup_is_restored(release: &'static str) {
     recorded.wait_for_nodes();
     // A restored cluster must take its remotes over before it writes to them.
     let is_remotes = |command: &str| command.starts_with("backup remote list");
-    compare(&recorded, |command| !is_remotes(command), &[]);
+    // The nodes of these releases have no register of access, so every user is disabled.
+    compare(&recorded, |command| !is_remotes(command), &["disabled"]);
     if [V0_3_0, V0_4_0].contains(&release) {
         compare(&recorded, is_remotes, &["mode"]);
         cluster.ok("backup remote list -o mode").says(&["read-only"]);

@@ -288,6 +288,7 @@ impl AgentService for TestNode {
             facts_serial: self.facts_serial.load(Ordering::Relaxed),
             hooks_only: true,
             hook_set: None,
+            access: None,
         }))
     }
 
