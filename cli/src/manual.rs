@@ -195,7 +195,7 @@ mod tests {
         let pages = folder.path().join("share/man8");
         write(&pages).unwrap();
         assert!(fs::read_to_string(pages.join("gnt-instance.8")).unwrap().contains(".TH gnt-instance 8"));
-        assert_eq!(fs::read_dir(&pages).unwrap().count(), 18);
+        assert_eq!(fs::read_dir(&pages).unwrap().count(), 19);
         assert!(write(&pages.join("gnt.8")).is_err());
     }
 }

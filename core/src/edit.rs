@@ -1,11 +1,14 @@
 //! Configuration edits. They are the only way to change the configuration, and all edits of a job are applied in one
 //! commit.
 
+mod replicas;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use self::replicas::{lower_state, set_state, settle};
 use crate::{
     access,
     calls::{Cleanup, MirrorStatus, Output},
@@ -13,8 +16,8 @@ use crate::{
     hooks::HookPolicy,
     master_address::MasterAddress,
     model::{
-        CleanupId, Client, Cluster, Consistency, CopyState, Defaults, Export, Instance, Mirror, Node,
-        NodeMode, Roll, Tracked, Transition, Unconfirmed,
+        CleanupId, Client, Cluster, Consistency, CopyState, Defaults, Export, Instance, Node, NodeMode, Roll,
+        Tracked, Transition, TrashEntry, Unconfirmed,
         backup::{BackupSchedules, Deletion, ExportChange},
     },
     names::{ClientName, ClusterName, InstanceName, NodeName, OsName, ScheduleName, SecurityGroupName},
@@ -228,6 +231,18 @@ pub enum Edit {
     CleanupRemove {
         id: CleanupId,
     },
+    TrashPut {
+        entry: Box<TrashEntry>,
+    },
+    /// An entry follows its instance to another project, unless it is gone.
+    TrashMove {
+        entry: Uuid,
+        project: Uuid,
+    },
+    /// An entry is gone. The deletions that it still holds back are carried out.
+    TrashRemove {
+        entry: Uuid,
+    },
     AccessPut {
         record: Box<access::Record>,
     },
@@ -248,6 +263,7 @@ pub enum ConfigPart {
     Client(ClientName),
     Access(access::Key),
     Cleanup(CleanupId),
+    Trash(Uuid),
     Group(Uuid),
     Network(Uuid),
     SecurityGroup(SecurityGroupName),
@@ -277,6 +293,7 @@ impl ConfigPart {
             | ConfigPart::Client(_)
             | ConfigPart::Access(_)
             | ConfigPart::Cleanup(_)
+            | ConfigPart::Trash(_)
             | ConfigPart::Group(_)
             | ConfigPart::Network(_)
             | ConfigPart::SecurityGroup(_)
@@ -296,6 +313,7 @@ impl ConfigPart {
 
 impl Edit {
     /// Fills in what only a step's output knows (a fingerprint, a path).
+    #[expect(clippy::too_many_lines, reason = "an arm for each edit")]
     pub fn fill(&mut self, outputs: &[Output]) {
         match self {
             Edit::ClusterCreate { cluster } => {
@@ -363,6 +381,9 @@ impl Edit {
             | Edit::SecurityGroupPut { .. }
             | Edit::SecurityGroupRemove { .. }
             | Edit::TagsChange { .. }
+            | Edit::TrashPut { .. }
+            | Edit::TrashMove { .. }
+            | Edit::TrashRemove { .. }
             | Edit::CleanupPut { .. }
             | Edit::CleanupRemove { .. } => {}
         }
@@ -423,6 +444,8 @@ impl Edit {
                 Tagged::Network(network) => ConfigPart::Network(*network),
             },
             Edit::CleanupPut { id, .. } | Edit::CleanupRemove { id } => ConfigPart::Cleanup(*id),
+            Edit::TrashPut { entry } => ConfigPart::Trash(entry.uuid),
+            Edit::TrashMove { entry, .. } | Edit::TrashRemove { entry } => ConfigPart::Trash(*entry),
         }
     }
 
@@ -432,6 +455,7 @@ impl Edit {
     }
 
     /// Applies the edit. The serial is the commit's business.
+    #[expect(clippy::too_many_lines, reason = "an arm for each edit")]
     pub fn apply(self, slot: &mut Option<Cluster>) {
         if let Edit::ClusterCreate { cluster } = self {
             *slot = Some(*cluster);
@@ -500,7 +524,12 @@ impl Edit {
                     tags.change(&add, &remove);
                 }
             }
-            Edit::CleanupPut { id, cleanup } => drop(cluster.cleanups.insert(id, cleanup)),
+            Edit::CleanupPut { id, cleanup } => cluster.cleanups.insert(id, cleanup),
+            Edit::TrashPut { entry } => cluster.trash.insert(entry.uuid, *entry),
+            Edit::TrashMove { entry, project } => {
+                cluster.trash.get_mut(&entry).map_or((), |it| it.move_to(project))
+            }
+            Edit::TrashRemove { entry } => drop(cluster.trash.remove(&entry)),
             Edit::CleanupRemove { id } => drop(cluster.cleanups.remove(&id)),
         }
     }
@@ -515,39 +544,6 @@ fn change_export(cluster: &mut Cluster, export: Uuid, change: ExportChange) {
 fn track(cluster: &mut Cluster, tracked: Tracked) {
     if let Some(transition) = &mut cluster.transition {
         Arc::make_mut(transition).instances.insert(tracked.record.uuid, tracked);
-    }
-}
-
-fn set_state(cluster: &mut Cluster, instance: &InstanceName, id: u32, state: CopyState) {
-    replicas(cluster, instance).filter(|it| it.id == id).for_each(|it| it.state = state);
-}
-
-fn lower_state(cluster: &mut Cluster, instance: &InstanceName, volume: Uuid, state: CopyState) {
-    replicas(cluster, instance)
-        .filter(|it| it.volume.name == volume)
-        .for_each(|it| it.state = it.state.max(state));
-}
-
-fn settle(cluster: &mut Cluster, instance: &InstanceName, mirrors: &BTreeMap<Uuid, MirrorStatus>) {
-    for copy in replicas(cluster, instance) {
-        copy.state = settled(copy.state, mirrors.get(&copy.volume.name).copied());
-    }
-}
-
-fn replicas<'a>(cluster: &'a mut Cluster, instance: &InstanceName) -> impl Iterator<Item = &'a mut Mirror> {
-    let disks = cluster.instances.get_mut(instance).into_iter().flat_map(|instance| &mut instance.disks);
-    disks.flat_map(|disk| &mut disk.mirrors)
-}
-
-/// A copy's state once its mirror was asked.
-fn settled(state: CopyState, mirror: Option<MirrorStatus>) -> CopyState {
-    match (mirror, state) {
-        (None, state) => state,
-        (Some(MirrorStatus::Ready), _) => CopyState::Consistent,
-        // It was copied over a part of what it held.
-        (Some(MirrorStatus::Syncing), _) => CopyState::Inconsistent,
-        (Some(MirrorStatus::Broken), CopyState::Consistent) => CopyState::Stale,
-        (Some(MirrorStatus::Broken), state @ (CopyState::Stale | CopyState::Inconsistent)) => state,
     }
 }
 

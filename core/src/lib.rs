@@ -3,6 +3,7 @@
 //! Nothing here does I/O, reads a clock, generates random numbers or waits.
 
 pub mod access;
+pub mod access_register;
 pub mod amounts;
 pub mod backup_health;
 pub mod backup_state;

@@ -15,6 +15,7 @@ mod projects;
 mod roll;
 mod snapshot;
 mod transition;
+mod trash;
 mod unconfirmed;
 mod visibility;
 mod volumes;
@@ -53,6 +54,10 @@ pub use self::{
     roll::{Roll, RollStage},
     snapshot::{Consistency, Snapshot},
     transition::{Custody, Leftover, Origin, Tracked, Transition},
+    trash::{
+        Candidate as TrashCandidate, Part, SavedInstance, TRASH_ENTRIES_MAX, TrashContent, TrashEntry,
+        next_to_go,
+    },
     unconfirmed::Unconfirmed,
 };
 pub use by_node::InstancesByNode;
@@ -98,7 +103,9 @@ pub struct Cluster {
     /// Certificates of remote clients.
     pub clients: BTreeMap<ClientName, Client>,
     /// What is still to be destroyed, by its number.
-    pub cleanups: BTreeMap<CleanupId, Cleanup>,
+    pub cleanups: SharedMap<CleanupId, Cleanup>,
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    pub trash: SharedMap<Uuid, TrashEntry>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll: Option<Arc<Roll>>,
     #[serde(default, skip_serializing_if = "Pools::is_empty")]

@@ -190,7 +190,7 @@ const MEANINGS: [(&str, &str); 40] = [
     ("EXPORT_NODE", "the node that receives the export"),
     ("FORCE", "True if --force was given"),
     ("IGNORE_CONSISTENCY", "True if --ignore-consistency was given"),
-    ("INSTANCE_ADD_MODE", "create, import (from a backup or an OVF package) or clone"),
+    ("INSTANCE_ADD_MODE", "create, import (a backup or an OVF package), clone or restore (the trash)"),
     ("INSTANCE_DISK_SIZE", "size of the first disk in MiB; 0 if there is none"),
     ("INSTANCE_IP", "the instance's IP address after the operation, if it has one"),
     ("INSTANCE_NAME", "the instance"),

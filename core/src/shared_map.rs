@@ -48,8 +48,11 @@ impl<K: Ord, V> SharedMap<K, V> {
     }
 
     /// The entries from a key on.
-    pub fn from<'a>(&'a self, key: &K) -> impl Iterator<Item = (&'a K, &'a V)> {
-        self.0.range(key..)
+    pub fn from<'a>(&'a self, key: &K) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V>
+    where
+        K: Clone,
+    {
+        self.0.range(key.clone()..)
     }
 }
 

@@ -54,6 +54,16 @@ pub fn counted(count: impl TryInto<u64>, noun: &str) -> String {
     }
 }
 
+/// Joins the first items with commas, and counts the others; `None` if there are none.
+pub fn listed_some(items: impl IntoIterator<Item = String>, named_max: usize) -> Option<String> {
+    let mut items = items.into_iter();
+    let named = Vec::from_iter(items.by_ref().take(named_max)).join(", ");
+    match items.count() {
+        0 => Some(named).filter(|named| !named.is_empty()),
+        more => Some(format!("{named} and {more} more")),
+    }
+}
+
 /// What is done, and where, unless it says so itself: `stop web1 on node2`.
 pub fn on_node(what: &str, node: Option<&NodeName>) -> String {
     match node {

@@ -8,7 +8,7 @@ use crate::{
     calls::{Call, NodeCall},
     devices::Device,
     edit::Edit,
-    model::{Cluster, Export, Instance},
+    model::{Cluster, Export, Instance, TrashEntry},
     ops::Plan,
     text::OUTPUT_MARKER,
 };
@@ -58,12 +58,17 @@ fn name_of(uuid: Uuid, plan: Option<&Plan>, cluster: Option<&Cluster>) -> Option
     let put = edits()
         .filter_map(|edit| if let Edit::InstancePut { instance } = edit { Some(&**instance) } else { None });
     let configured = cluster.into_iter().flat_map(|cluster| cluster.instances.values());
-    if let Some(name) = put.chain(configured).find_map(|instance| name_in(uuid, instance)) {
+    let trashed = cluster.into_iter().flat_map(|cluster| cluster.trash.values());
+    let trashed = trashed.filter_map(|entry| Some(&entry.saved()?.instance));
+    if let Some(name) = put.chain(configured).chain(trashed).find_map(|instance| name_in(uuid, instance)) {
         return Some(name);
     }
     let put =
         edits().filter_map(|edit| if let Edit::ExportPut { export } = edit { Some(&**export) } else { None });
-    let mut exports = put.chain(cluster.into_iter().flat_map(|cluster| cluster.exports.values()));
+    let trashed =
+        cluster.into_iter().flat_map(|cluster| cluster.trash.values()).flat_map(TrashEntry::backups);
+    let mut exports =
+        put.chain(cluster.into_iter().flat_map(|cluster| cluster.exports.values())).chain(trashed);
     if let Some(Export { instance, .. }) = exports.find(|export| export.uuid == uuid) {
         return Some(format!("of {instance}"));
     }

@@ -152,6 +152,8 @@ codes! {
         "Free space on that file system, or enlarge it.";
     NodeStopping = "ENODESTOPPING", "Node shutting down",
         "Wait for its reboot, or run the command in the message.";
+    NodeTrash = "ENODETRASH", "Writes that may exist nowhere else",
+        "Restore the entry of the trash, in place or as a new instance, or purge it.";
     NodeStorage = "ENODESTORAGE", "Node storage",
         "Check the node's free space, mounts and pools.";
     NodeTask = "ENODETASK", "Background task not running",

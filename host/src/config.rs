@@ -16,6 +16,9 @@ use serde::Deserialize;
 
 use crate::{FileError, PciMap, UserFile, UserFileError, failed};
 
+/// It leaves guests room to write while the trash gives way, and is below the 80 % at which a thin pool takes no new volumes.
+const TRASH_LIMIT_PERCENT: u8 = 70;
+
 /// The kernel's limit for a unix socket's path, the ending zero not counted.
 pub const SOCKET_PATH_BYTES_MAX: usize = 107;
 /// The name, in a node's directory, of the link to its data certificate.
@@ -73,6 +76,7 @@ struct Written {
     guestfish_program: Option<String>,
     backup_reader_idle_s: Option<NonZeroU32>,
     replica_timeout_s: Option<NonZeroU32>,
+    trash_limit_percent: Option<u8>,
     host_root: Option<String>,
     guest_uids: Option<String>,
     #[serde(default)]
@@ -154,6 +158,8 @@ pub struct Config {
     pub backup_reader_idle_s: Option<NonZeroU32>,
     /// How long a replica may complete no write before it is disconnected, if not for the default time.
     pub replica_timeout_s: Option<NonZeroU32>,
+    /// A thinly provisioned pool keeps trash only while less than this share of it is in use.
+    pub trash_limit_percent: u8,
     /// The host's root directory as the daemon sees it; another one than `/` in a container. Facts are read below it.
     pub host_root: PathBuf,
     /// As which users guests run, by number; where nothing is said the node daemon chooses.
@@ -161,6 +167,12 @@ pub struct Config {
     pub pci_devices: PciMap,
     /// The log file; standard error where there is none.
     pub log: Option<PathBuf>,
+}
+
+fn trash_limit(check: &Check<'_>, written: Option<u8>) -> Result<u8, ConfigError> {
+    let percent = written.unwrap_or(TRASH_LIMIT_PERCENT);
+    let checked = if percent <= 100 { Ok(percent) } else { Err("expected 0 to 100") };
+    check.value("trash_limit_percent", &percent.to_string(), checked)
 }
 
 impl Config {
@@ -228,6 +240,7 @@ impl Config {
             )?,
             backup_reader_idle_s: written.backup_reader_idle_s,
             replica_timeout_s: written.replica_timeout_s,
+            trash_limit_percent: trash_limit(&check, written.trash_limit_percent)?,
             host_root: directory("host_root", &written.host_root, "/")?,
             guest_uids: guest_uids
                 .map(|text| check.value("guest_uids", text, parse_uids(text)))

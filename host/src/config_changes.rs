@@ -68,6 +68,7 @@ impl Config {
             guestfish_program: node(NeedsRestart),
             backup_reader_idle_s: node(NeedsRestart),
             replica_timeout_s: node(Applied),
+            trash_limit_percent: node(NeedsRestart),
             hooks_dir: node(NeedsRestart),
             storage_dir: node(NeedsRestart),
             shared_storage_dir: node(NeedsRestart),

@@ -1,4 +1,4 @@
-//! The node's copy of the [register of access](muster_core::access::Register), which it keeps for a restored master.
+//! The node's copy of the [register of access](muster_core::access_register::Register), which it keeps for a restored master.
 
 use std::{path::PathBuf, sync::Mutex};
 

@@ -4,6 +4,7 @@
 //! state from whatever a failed attempt left (the traits in `hypervisor` and `storage` describe how).
 
 mod migration;
+mod trash;
 
 use std::{error::Error, sync::Arc, time::Duration};
 
@@ -81,6 +82,7 @@ fn capture_image(
     Ok(Output { captured: Some(Box::new(content)), ..Output::default() })
 }
 
+#[expect(clippy::too_many_lines, reason = "an arm for each call")]
 fn dispatch(
     call: &NodeCall,
     on: &Arc<Node>,
@@ -157,6 +159,9 @@ fn dispatch(
         }
         NodeCall::Backup(call) => backup::calls::perform(call, on, job, task).map_err(|it| error_chain(&it)),
         NodeCall::Ganeti(call) => ganeti::perform(call, on, task).map(warned).map_err(|it| error_chain(&*it)),
+        NodeCall::Trash(call) => {
+            trash::perform(call, on, pools).map(|()| Output::default()).map_err(|it| error_chain(&*it))
+        }
         NodeCall::Mirror(call) => mirror(on, call, task),
         NodeCall::Migration(call) => migration::perform(call, on, task),
     }
@@ -299,9 +304,7 @@ fn remove(on: &Node, volume: &VolumeRef) -> Result<Output, String> {
     if volume.info.is_some() && on.hypervisors.has_open(volume.name) == Some(true) {
         return Err(format!("a guest still has volume {} open", volume.id()));
     }
-    done(mirroring(on)?.forget_copies_of(&[volume.name]))?;
-    mirroring(on)?.forget_guards_of(volume.name);
-    done(on.serving.discard(volume.name))?;
+    done(on.take_out_of_use(volume.name))?;
     on.disks
         .of_volume(volume)
         .and_then(|volume| volume.remove())

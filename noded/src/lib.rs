@@ -30,6 +30,8 @@ mod share;
 pub mod storage;
 mod subcommands;
 mod system;
+mod trash;
+mod trash_records;
 
 pub use backup::{read_backup_disk, unpack_segments};
 pub use cancel::{Cancel, Cancelled};

@@ -37,6 +37,7 @@ use crate::{
     restic::Workspace,
     share::{Heartbeats, ShareProbe},
     storage::{DiskStores, ExportStore, StorageError, file_exports, labels::Labels},
+    trash_records,
 };
 
 /// An error opening a node's backends.
@@ -70,6 +71,7 @@ pub(crate) struct Node {
     pub(crate) oses: OsSources,
     pub(crate) disks: DiskStores,
     pub(crate) labels: Labels,
+    pub(crate) trash: trash_records::Records,
     /// `None` without a `shared_storage_dir`.
     pub(crate) share: Option<Arc<ShareProbe>>,
     pub(crate) heartbeats: Option<Heartbeats>,
@@ -137,6 +139,7 @@ impl Node {
             oses,
             disks,
             labels: Labels::open(folder.join("labels"))?,
+            trash: trash_records::Records::open(folder.join("trash"))?,
             share,
             heartbeats: config.shared_storage_dir.as_deref().map(Heartbeats::new),
             serving,
@@ -168,6 +171,14 @@ impl Node {
     /// Whether a guest or a replica's server may have a volume open.
     pub(crate) fn uses(&self, volume: Uuid) -> bool {
         self.hypervisors.has_open(volume).unwrap_or(true) || self.serving.is_served(volume)
+    }
+
+    /// Stops serving a volume, and forgets all that relates it to other copies of its disk.
+    pub(crate) fn take_out_of_use(&self, volume: Uuid) -> Result<(), NodeError> {
+        let mirrors = self.hypervisors.mirrors()?;
+        mirrors.forget_copies_of(&[volume])?;
+        mirrors.forget_guards_of(volume);
+        Ok(self.serving.discard(volume)?)
     }
 
     /// Returns the uploaded images whose file this node has. The state report names a directory that cannot be read.

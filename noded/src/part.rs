@@ -58,6 +58,7 @@ pub const GUESTS: PartOpener = PartOpener {
                 heartbeats.write(&config.name, move || Some(node.upgrade()?.runs_shared_disks()))?;
             }
             Task::optional("volume-sweep").spawn(crate::node::volume_calls::sweep(Arc::downgrade(&node)));
+            Task::optional("trash-pressure").spawn(crate::trash::watch(Arc::downgrade(&node)));
             let node: Arc<dyn NodePart> = node;
             Ok(node)
         })
@@ -209,6 +210,7 @@ impl NodePart for Node {
             Ok(served) => state.served_copies.extend(served.iter().map(Uuid::to_string)),
             Err(error) => problems.push(error_chain(&error)),
         }
+        state.too_full_for_trash = self.disks.is_too_full_for_trash(self.disks.own().folder());
         match self.disks.own().space() {
             Ok(space) => (state.disk_total_mib, state.disk_free_mib) = (space.total / MIB, space.free / MIB),
             Err(error) => problems.push(error_chain(&error)),

@@ -50,6 +50,7 @@ use crate::{
     os::OsReport,
     progress::Progress,
     storage::{PoolSet, Task},
+    trash,
 };
 
 pub(crate) use self::{
@@ -142,13 +143,10 @@ async fn carry_out(
             };
             node.guest_calls.run(&call, &cancel, || {
                 with_labels(&call, &context.id().to_string(), &node, || {
-                    calls::perform(
-                        &call,
-                        &node,
-                        job,
-                        &pools,
-                        Task { tell: &tell, cancel: &cancel, bandwidth },
-                    )
+                    let task = Task { tell: &tell, cancel: &cancel, bandwidth };
+                    trash::with_trash(&call, &node, &pools, || {
+                        calls::perform(&call, &node, job, &pools, task)
+                    })
                 })
             })
         }
@@ -356,6 +354,16 @@ impl NodeService for NodeGrpc {
         let context = MasterContext::parse(request.get_ref().context.clone())?;
         let _turn = self.agent.admit(Peer::of(&request)?, context, Access::Write).await?;
         recovery::grant(Arc::clone(&self.node), &request.get_ref().permits).await.map(Response::new)
+    }
+
+    async fn sync_trash(
+        &self,
+        request: Request<v1::SyncTrashRequest>,
+    ) -> Result<Response<v1::SyncTrashResponse>, Status> {
+        let context = MasterContext::parse(request.get_ref().context.clone())?;
+        drop(self.agent.admit(Peer::of(&request)?, context, Access::Read).await?);
+        let forget = request.get_ref().forget.iter().map(|entry| calls::uuid("entry", entry));
+        trash::sync(Arc::clone(&self.node), forget.collect::<Result<_, _>>()?).await.map(Response::new)
     }
 
     async fn list_labels(

@@ -5251,6 +5251,9 @@ pub struct NodeState {
     pub disk_total_mib: u64,
     #[prost(uint64, tag = "10")]
     pub disk_free_mib: u64,
+    /// Whether the node frees all trash in that file system.
+    #[prost(bool, tag = "51")]
+    pub too_full_for_trash: bool,
     #[prost(uint32, tag = "11")]
     pub cpus: u32,
     /// Days that the node's certificate is still valid.
@@ -8326,6 +8329,9 @@ pub struct PoolSpace {
     /// The use of a thin pool's metadata.
     #[prost(uint32, optional, tag = "6")]
     pub metadata_percent: ::core::option::Option<u32>,
+    /// Whether the node frees all trash in the pool.
+    #[prost(bool, tag = "10")]
+    pub too_full_for_trash: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeReport {
@@ -13010,6 +13016,9 @@ pub struct PreviewResponse {
     /// As imperative phrases; at most ten of a kind.
     #[prost(string, repeated, tag = "2")]
     pub effects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What the trash would keep of the destroyed data, and what not.
+    #[prost(string, repeated, tag = "3")]
+    pub trash: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitRequest {
@@ -13043,6 +13052,9 @@ pub struct SubmitRequest {
     /// Checked once the job has its locks. If it does not hold, the job is refused with the reason "conflict".
     #[prost(message, optional, tag = "10")]
     pub precondition: ::core::option::Option<Precondition>,
+    /// Deletes at once what this job and its children would put in the trash. It needs an admin of the cluster or the project.
+    #[prost(bool, tag = "11")]
+    pub purge: bool,
 }
 /// Expected properties of the instance or network on which an operation acts. Unset fields are not checked.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13070,7 +13082,7 @@ pub struct SubmitResponse {
 pub struct Operation {
     #[prost(
         oneof = "operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 150, 151, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125, 126, 127, 128, 129, 130, 131, 132, 133, 134, 135, 136, 137"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 89, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 91, 92, 93, 94, 95, 96, 97, 98, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 150, 151, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125, 126, 127, 128, 129, 130, 131, 132, 133, 134, 135, 136, 137, 140, 141, 142"
     )]
     pub operation: ::core::option::Option<operation::Operation>,
 }
@@ -13314,6 +13326,12 @@ pub mod operation {
         InstancePromote(super::InstancePromote),
         #[prost(message, tag = "137")]
         BackupPromote(super::BackupPromote),
+        #[prost(message, tag = "140")]
+        TrashRestore(super::TrashRestore),
+        #[prost(message, tag = "141")]
+        TrashRevert(super::TrashRevert),
+        #[prost(message, tag = "142")]
+        TrashPurge(super::TrashPurge),
     }
 }
 /// The settings of a disk (size, name, mode) or of a NIC (mac, ip, network, name, mode, link, vlan).
@@ -14993,6 +15011,37 @@ pub struct SecurityGroupDescription {
     #[prost(message, optional, tag = "2")]
     pub rules: ::core::option::Option<TextList>,
 }
+/// OP_TRASH_RESTORE: brings a removed instance back, or makes a new instance of the disks in another entry. It stays down.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrashRestore {
+    /// The entry's UUID.
+    #[prost(string, tag = "1")]
+    pub entry: ::prost::alloc::string::String,
+    /// The name that the instance gets.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_TRASH_REVERT: gives an instance back its disks, snapshot or backups. For disks, the instance must be down.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrashRevert {
+    /// The entry's UUID.
+    #[prost(string, tag = "1")]
+    pub entry: ::prost::alloc::string::String,
+    /// As in TrashEntryInfo.
+    #[prost(string, tag = "2")]
+    pub instance: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub placement: ::core::option::Option<PlacementOptions>,
+}
+/// OP_TRASH_PURGE
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrashPurge {
+    /// The entry's UUID.
+    #[prost(string, tag = "1")]
+    pub entry: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum JobEnding {
@@ -15459,6 +15508,65 @@ impl CopyKind {
         }
     }
 }
+/// The data of an entry on its node.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TrashData {
+    #[prost(string, tag = "1")]
+    pub entry: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub project: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "3")]
+    pub volumes: ::prost::alloc::vec::Vec<Volume>,
+    /// The UUIDs of plain exports.
+    #[prost(string, repeated, tag = "4")]
+    pub exports: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "5")]
+    pub generations: ::prost::alloc::vec::Vec<GenerationRef>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TrashCall {
+    #[prost(oneof = "trash_call::Call", tags = "1, 2")]
+    pub call: ::core::option::Option<trash_call::Call>,
+}
+/// Nested message and enum types in `TrashCall`.
+pub mod trash_call {
+    /// Takes the data out of use, and lets the node delete it under pressure.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Keep {
+        #[prost(message, optional, tag = "1")]
+        pub data: ::core::option::Option<super::TrashData>,
+    }
+    /// Ends that permission. Fails unless all of the data still exists.
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Reclaim {
+        #[prost(message, optional, tag = "1")]
+        pub data: ::core::option::Option<super::TrashData>,
+    }
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Call {
+        #[prost(message, tag = "1")]
+        Keep(Keep),
+        #[prost(message, tag = "2")]
+        Reclaim(Reclaim),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SyncTrashRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    /// The entries that the configuration no longer has. The node forgets them, and deletes nothing.
+    #[prost(string, repeated, tag = "2")]
+    pub forget: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SyncTrashResponse {
+    /// The entries that the node may free.
+    #[prost(string, repeated, tag = "1")]
+    pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those that it has freed.
+    #[prost(string, repeated, tag = "2")]
+    pub freed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExecuteRequest {
     #[prost(message, optional, tag = "1")]
@@ -15480,7 +15588,7 @@ pub struct ExecuteRequest {
 pub struct NodeCall {
     #[prost(
         oneof = "node_call::Call",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 29, 40"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 29, 40, 41"
     )]
     pub call: ::core::option::Option<node_call::Call>,
 }
@@ -15544,6 +15652,8 @@ pub mod node_call {
         Ganeti(super::GanetiCall),
         #[prost(message, tag = "40")]
         ImageCapture(super::ImageCapture),
+        #[prost(message, tag = "41")]
+        Trash(super::TrashCall),
     }
 }
 /// Makes a disk of the size that reads as zeros; one that exists with this uuid and size is the same.
@@ -17434,6 +17544,31 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("muster.v1.NodeService", "ListLabels"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the entries of the trash that the node has records of.
+        pub async fn sync_trash(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SyncTrashRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SyncTrashResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeService/SyncTrash",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeService", "SyncTrash"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Reports on a storage pool, without changing it.
         pub async fn query_pool(
             &mut self,
@@ -17742,6 +17877,14 @@ pub mod node_service_server {
             request: tonic::Request<super::ListLabelsRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::ListLabelsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Lists the entries of the trash that the node has records of.
+        fn sync_trash(
+            &self,
+            request: tonic::Request<super::SyncTrashRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SyncTrashResponse>,
             tonic::Status,
         >> + std::marker::Send;
         /// Reports on a storage pool, without changing it.
@@ -18387,6 +18530,51 @@ pub mod node_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/muster.v1.NodeService/SyncTrash" => {
+                    #[allow(non_camel_case_types)]
+                    struct SyncTrashSvc<T: NodeService>(pub Arc<T>);
+                    impl<
+                        T: NodeService,
+                    > tonic::server::UnaryService<super::SyncTrashRequest>
+                    for SyncTrashSvc<T> {
+                        type Response = super::SyncTrashResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SyncTrashRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::sync_trash(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SyncTrashSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/muster.v1.NodeService/QueryPool" => {
                     #[allow(non_camel_case_types)]
                     struct QueryPoolSvc<T: NodeService>(pub Arc<T>);
@@ -18787,6 +18975,48 @@ pub mod node_service_server {
     impl<T> tonic::server::NamedService for NodeServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTrashRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListTrashResponse {
+    /// From the oldest. A confined caller gets those of its projects.
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<TrashEntryInfo>,
+}
+/// The data of one instance on one node that one job has given up.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrashEntryInfo {
+    #[prost(string, tag = "1")]
+    pub uuid: ::prost::alloc::string::String,
+    /// The start of the UUID.
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// instance, disk, content, snapshot, backup or writes.
+    #[prost(string, tag = "3")]
+    pub kind: ::prost::alloc::string::String,
+    /// The present name of its instance, or else the last one.
+    #[prost(string, tag = "4")]
+    pub instance: ::prost::alloc::string::String,
+    /// For people, such as "disk 1 of web1".
+    #[prost(string, tag = "5")]
+    pub description: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub project: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub node: ::prost::alloc::string::String,
+    /// The configured size of its disks, or the stored size of its generations.
+    #[prost(uint64, tag = "8")]
+    pub size_mib: u64,
+    /// In milliseconds since 1970.
+    #[prost(uint64, tag = "9")]
+    pub created_ms: u64,
+    /// Not set for writes that may exist nowhere else, which stay until an admin restores or purges them.
+    #[prost(uint64, optional, tag = "10")]
+    pub expires_ms: ::core::option::Option<u64>,
+    /// The job that made it.
+    #[prost(uint64, tag = "11")]
+    pub job: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompareWithNodesRequest {
@@ -20480,6 +20710,30 @@ pub mod query_service_client {
                 .insert(GrpcMethod::new("muster.v1.QueryService", "ListExports"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn list_trash(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListTrashRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListTrashResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.QueryService/ListTrash",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.QueryService", "ListTrash"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Groups of nodes.
         pub async fn list_groups(
             &mut self,
@@ -20843,6 +21097,13 @@ pub mod query_service_server {
             tonic::Response<super::ListExportsResponse>,
             tonic::Status,
         >> + std::marker::Send;
+        fn list_trash(
+            &self,
+            request: tonic::Request<super::ListTrashRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListTrashResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// Groups of nodes.
         fn list_groups(
             &self,
@@ -21198,6 +21459,51 @@ pub mod query_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListExportsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.QueryService/ListTrash" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListTrashSvc<T: QueryService>(pub Arc<T>);
+                    impl<
+                        T: QueryService,
+                    > tonic::server::UnaryService<super::ListTrashRequest>
+                    for ListTrashSvc<T> {
+                        type Response = super::ListTrashResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListTrashRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueryService>::list_trash(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListTrashSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -85,7 +85,7 @@ class Bench:
             for node in ("node1", "node2", "node3") if self.restic else ():
                 self.run(f"sed -i '1i restic_program = \"{self.restic}\"' c/{node}/noded.toml")
                 self.run(f"muster-devcluster kill {node} && muster-devcluster start {node} && gnt node list --live")
-            self.run("gnt cluster modify --ipolicy-disk-ratio 1000 --ipolicy-vcpu-ratio 100")
+            self.run("gnt cluster modify --ipolicy-disk-ratio 1000 --ipolicy-vcpu-ratio 100 --upkeep trash_period=none")
             yield
         finally:
             self.run(f"muster-devcluster down --dir {self.work}/c; rm -rf c")

@@ -175,7 +175,7 @@ class Session:
         guest["user_data"] = plan.differences[0].current
         for field in ("disks", "nics"):
             for device, info in zip(guest[field], getattr(plan.instance, field), strict=True):
-                device["uuid"] = info.uuid
+                device["uuid"] = info.id if field == "disks" else info.uuid
         for disk, path in zip(guest["disks"], self.disk_files(), strict=True):
             with path.open("rb") as file:
                 disk["content"] = file.read(36)

@@ -60,6 +60,7 @@ mod teams_cli;
 mod teams_web;
 mod tidy;
 mod tooling;
+mod trash;
 mod upgrade;
 mod web;
 mod years;

@@ -106,9 +106,13 @@ fn check_storage_seed(seed: u64) {
 
 #[test]
 fn a_denied_upload_may_change_the_record_of_its_generation() {
-    let report = run_seed(3, &Options { offsite: true, ..with_storage() });
-    assert!(report.violation.is_none(), "{:?}", report.violation);
-    assert!(report.outcomes.contains_key("OP_BACKUP_UPLOAD denied"), "{:?}", report.outcomes);
+    // Any change of an operation changes which seed has such an upload.
+    let denies_an_upload = |seed| {
+        let report = run_seed(seed, &Options { offsite: true, ..with_storage() });
+        assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
+        report.outcomes.contains_key("OP_BACKUP_UPLOAD denied")
+    };
+    assert!((3..30).any(denies_an_upload));
 }
 
 #[test]

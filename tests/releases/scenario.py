@@ -414,6 +414,8 @@ def fail(hosts):
     hosts.write("node3/state/node/faults.toml", faults)
     hosts.gnt("instance add -t file -n node3 -s 1M -o none broken1", code=1)
     hosts.run("gnt", "instance", "remove", "-f", "removed1")
+    # 0.4.0 has no trash, and refuses this.
+    hosts.run("gnt", "trash", "purge", "-f", "gone1", "removed1")
     hosts.gnt("cluster verify", code=1)
 
 

@@ -5,6 +5,7 @@ import re
 import actions
 import checks
 import firewall
+import trash
 import writer
 from cluster import UUID
 from model import volumes
@@ -152,7 +153,7 @@ async def settle(soak):
     await complete(soak, repair_nodes, active_jobs)
     await complete(soak, repair_jobs)
     await checks.check(soak, checks.instance_defects, checks.snapshot_defects, checks.backup_defects)
-    await complete(soak, repopulate)
+    await complete(soak, repopulate, trash.purge_writes)
     await complete(soak, repair_nodes, repair_instances, verify, active_jobs)
     await await_writes(soak)
     await checks.check(soak, checks.instance_defects, checks.event_defects, firewall.defects)

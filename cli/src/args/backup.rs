@@ -13,7 +13,7 @@ use muster_core::{
 
 use super::{
     amounts,
-    common::{ListFlags, OperationFlags, ShutdownTimeout},
+    common::{DeletionFlags, ListFlags, OperationFlags, ShutdownTimeout},
     ganeti::{self, NoPrompt},
     hardware::NewInstance,
     list::BackupQuery,
@@ -206,7 +206,7 @@ pub(crate) enum BackupOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Remove an instance's export; this cannot be undone
+    /// Remove an instance's export; it goes to the trash
     #[command(after_help = "Example: gnt-backup remove -n node2 web1")]
     Remove {
         /// Instance names from the Export column of `gnt-backup list`; the instances need not exist any more
@@ -228,7 +228,7 @@ pub(crate) enum BackupOperation {
         #[arg(short, long)]
         force: bool,
         #[command(flatten)]
-        operation: OperationFlags,
+        operation: DeletionFlags,
     },
 }
 
@@ -269,7 +269,7 @@ pub(crate) struct RestoreFlags {
     #[command(flatten)]
     pub(crate) placement: OverrideFlags,
     #[command(flatten)]
-    pub(crate) operation: OperationFlags,
+    pub(crate) operation: DeletionFlags,
 }
 
 #[derive(Debug, Clone, Args)]

@@ -77,6 +77,25 @@ pub(crate) struct OperationFlags {
     /// Print the job as JSON when it has finished
     #[arg(long)]
     pub(crate) json: bool,
+    /// See [`DeletionFlags`].
+    #[arg(skip)]
+    pub(crate) purge: bool,
+}
+
+/// Flags of the operations that put data in the trash.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct DeletionFlags {
+    /// Delete the old data at once, instead of keeping it in the trash; needs an admin of the cluster or the project
+    #[arg(long = "purge", id = "purge_now")]
+    purge: bool,
+    #[command(flatten)]
+    operation: OperationFlags,
+}
+
+impl From<DeletionFlags> for OperationFlags {
+    fn from(DeletionFlags { purge, operation }: DeletionFlags) -> Self {
+        OperationFlags { purge, ..operation }
+    }
 }
 
 /// The flag of commands that stop a guest on their way.

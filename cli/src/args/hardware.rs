@@ -134,9 +134,9 @@ pub(crate) struct InstanceChanges {
     /// The instances, one job each; a change of disks or NICs takes one instance
     #[arg(value_name = "INSTANCE", required = true, value_parser = values::instance)]
     pub(crate) names: Vec<InstanceName>,
-    /// Add, change or remove a disk, for example add:size=10G or 1:remove; a removed disk's data is lost
+    /// Add, change or remove a disk, for example add:size=10G or 1:remove; a removed disk goes to the trash
     #[arg(long = "disk", value_name = "CHANGE", value_parser = DeviceChange::<DiskSettings>::parse, allow_hyphen_values = true)]
-    #[arg(long_help = device_help::<DiskSettings>(&format!("Add, change or remove a disk; a removed disk's data is lost\n\n{CHANGES}")))]
+    #[arg(long_help = device_help::<DiskSettings>(&format!("Add, change or remove a disk; a removed disk goes to the trash\n\n{CHANGES}")))]
     pub(crate) disks: Vec<DeviceChange<DiskSettings>>,
     /// Add, change or remove a NIC, for example add:link=br1 or 0:ip=pool
     #[arg(long = "net", value_name = "CHANGE", value_parser = DeviceChange::<NicSettings>::parse, allow_hyphen_values = true)]

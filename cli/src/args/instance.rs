@@ -11,7 +11,7 @@ use muster_core::{
 
 use super::{
     cloud_init::CloudInitFlags,
-    common::{OperationFlags, ShutdownTimeout},
+    common::{DeletionFlags, OperationFlags, ShutdownTimeout},
     console::ConsoleArgs,
     ganeti::{self, NoMigrationChecks, NoNameChecks, NoPolicyCheck, NoPrompt},
     hardware::{InstanceChanges, NewInstance},
@@ -98,7 +98,7 @@ pub(crate) enum InstanceOperation {
         #[command(flatten)]
         operation: OperationFlags,
     },
-    /// Reinstall an instance; everything on its disks is lost
+    /// Reinstall an instance; its old disk 0 goes to the trash
     Reinstall {
         #[command(flatten)]
         install: Box<Reinstallation>,
@@ -106,7 +106,7 @@ pub(crate) enum InstanceOperation {
         #[arg(short, long)]
         force: bool,
         #[command(flatten)]
-        operation: OperationFlags,
+        operation: DeletionFlags,
     },
     /// Rename an instance
     Rename {
@@ -129,7 +129,7 @@ pub(crate) enum InstanceOperation {
         #[command(flatten)]
         changes: Box<InstanceChanges>,
         #[command(flatten)]
-        operation: OperationFlags,
+        operation: DeletionFlags,
     },
     /// Create the instances that a JSON file describes, with one job for each
     #[command(after_help = r#"Example of a file:
@@ -157,7 +157,7 @@ pub(crate) enum InstanceOperation {
         #[command(flatten)]
         timeout: ShutdownTimeout,
         #[command(flatten)]
-        operation: OperationFlags,
+        operation: DeletionFlags,
     },
 }
 

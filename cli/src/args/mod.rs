@@ -54,6 +54,7 @@ pub(crate) mod standby;
 mod storage;
 mod tags;
 pub(crate) mod token;
+pub(crate) mod trash;
 pub(crate) mod user;
 mod values;
 mod watcher;
@@ -170,6 +171,9 @@ pub(crate) enum Group {
     /// Security groups: filter the traffic of instances
     #[command(subcommand)]
     Firewall(firewall::FirewallVerb),
+    /// The trash: removed instances, disks, snapshots and backups that can still be restored
+    #[command(subcommand)]
+    Trash(trash::TrashVerb),
     /// Storage pools: LVM, Ceph, ExtStorage and directories
     #[command(subcommand)]
     Storage(StorageVerb),
@@ -225,7 +229,7 @@ pub(crate) struct CommandLine {
 type Link = (&'static str, fn() -> Command, fn(ArgMatches) -> Result<CommandLine, clap::Error>);
 
 /// The links, each named after a group.
-const LINKS: [Link; 17] = [
+const LINKS: [Link; 18] = [
     ("gnt-cluster", Linked::<ClusterVerb>::command, |matches| linked(matches, Group::Cluster)),
     ("gnt-node", Linked::<NodeVerb>::command, |matches| linked(matches, Group::Node)),
     ("gnt-instance", Linked::<InstanceVerb>::command, |matches| linked(matches, Group::Instance)),
@@ -235,6 +239,7 @@ const LINKS: [Link; 17] = [
     ("gnt-group", Linked::<GroupVerb>::command, |matches| linked(matches, Group::Group)),
     ("gnt-network", Linked::<NetworkVerb>::command, |matches| linked(matches, Group::Network)),
     ("gnt-firewall", Linked::<firewall::FirewallVerb>::command, |matches| linked(matches, Group::Firewall)),
+    ("gnt-trash", Linked::<trash::TrashVerb>::command, |matches| linked(matches, Group::Trash)),
     ("gnt-storage", Linked::<StorageVerb>::command, |matches| linked(matches, Group::Storage)),
     ("gnt-os", Linked::<OsVerb>::command, |matches| linked(matches, Group::Os)),
     ("gnt-hooks", Linked::<HooksVerb>::command, |matches| linked(matches, Group::Hooks)),

@@ -4,7 +4,7 @@ use clap::Subcommand;
 use muster_core::names::{InstanceName, SnapshotName};
 
 use super::{
-    common::{ListFlags, OperationFlags},
+    common::{DeletionFlags, ListFlags, OperationFlags},
     placement::OverrideFlags,
     values,
 };
@@ -48,9 +48,9 @@ pub(crate) enum SnapshotVerb {
         #[command(flatten)]
         placement: OverrideFlags,
         #[command(flatten)]
-        operation: OperationFlags,
+        operation: DeletionFlags,
     },
-    /// Remove a snapshot; this cannot be undone
+    /// Remove a snapshot; it goes to the trash
     Remove {
         /// The instance
         #[arg(value_name = "INSTANCE", value_parser = values::instance)]
@@ -62,7 +62,7 @@ pub(crate) enum SnapshotVerb {
         #[arg(short, long)]
         force: bool,
         #[command(flatten)]
-        operation: OperationFlags,
+        operation: DeletionFlags,
     },
 }
 

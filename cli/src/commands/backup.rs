@@ -53,7 +53,7 @@ pub(super) async fn run(connection: &ConnectionFlags, mut verb: BackupVerb) -> R
                 Ok(BackupRemove { node: node_of(&known, &instance)?, instance, generation, all, uuid })
             };
             let operations = names.into_iter().map(removed).collect::<Result<Vec<_>, Failure>>()?;
-            operation::carry_out(connection, removal(operations, force, operation)).await
+            operation::carry_out(connection, removal(operations, force, operation.into())).await
         }
         BackupVerb::Schedule(verb) => schedule::run(connection, verb).await,
         BackupVerb::Remote(verb) => remote::run(connection, verb).await,
@@ -171,7 +171,7 @@ fn removal(operations: Vec<BackupRemove>, force: bool, flags: OperationFlags) ->
         };
         format!("{which} of {} on {}", it.instance, it.node)
     };
-    let question = format!("This deletes {}.", Vec::from_iter(operations.iter().map(words)).join(", "));
+    let question = format!("This removes {}.", Vec::from_iter(operations.iter().map(words)).join(", "));
     OperationBatch::all(operations, flags).on_terminal_after(question, force)
 }
 
@@ -185,7 +185,7 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
         }
         BackupOperation::Remove { names, node: Some(node), generation, all, uuid, force, operation } => {
             let remove = |instance| BackupRemove { instance, node: node.clone(), generation, all, uuid };
-            removal(names.into_iter().map(remove).collect(), force, operation)
+            removal(names.into_iter().map(remove).collect(), force, operation.into())
         }
         BackupOperation::Export {
             name,
@@ -219,10 +219,8 @@ fn operation(verb: BackupOperation) -> Result<OperationBatch, Failure> {
         BackupOperation::Upload { name, backup, operation } => {
             let BackupChoice { remote, node, generation, id, .. } = backup.into();
             let remote = remote.expect("the flag is required");
-            OperationBatch::one(
-                BackupUpload { instance: name, remote, node, generation, id, batch: None },
-                operation,
-            )
+            let upload = BackupUpload { instance: name, remote, node, generation, id, batch: None };
+            OperationBatch::one(upload, operation)
         }
         BackupOperation::Drill { name, backup, node, pool, timeout, placement, operation } => {
             let (backup, placement) = (backup.into(), placement.into());

@@ -10,6 +10,8 @@ use crate::{args::OperationFlags, output::explain::effect_lines};
 #[derive(Debug, Default)]
 pub(super) struct Forecast {
     effects: Vec<String>,
+    /// What the trash would keep, and what not.
+    trash: Vec<String>,
     /// Also true if the master cannot tell.
     pub(super) may_destroy_data: bool,
 }
@@ -18,12 +20,17 @@ impl Forecast {
     pub(super) async fn ask(master: &Master, operations: &[Operation], flags: &OperationFlags) -> Self {
         let mut forecast = Forecast::default();
         for operation in operations {
-            let request = SubmitRequest { operation: Some(operation.clone()), ..SubmitRequest::default() };
+            let request = SubmitRequest {
+                operation: Some(operation.clone()),
+                purge: flags.purge,
+                ..SubmitRequest::default()
+            };
             match answer(master.operations().preview(request)).await {
                 Ok(preview) => {
                     forecast.may_destroy_data |=
                         preview.kinds.iter().any(|it| it == EffectKind::DestroyData.as_str());
                     forecast.effects.extend(preview.effects);
+                    forecast.trash.extend(preview.trash);
                 }
                 // A refusal now says nothing about a job that waits for others, or whose nodes must be asked first.
                 Err(status) => {
@@ -42,6 +49,7 @@ impl Forecast {
         if self.effects.is_empty() {
             return question.to_owned();
         }
-        format!("{}Continue?", effect_lines(&format!("{question} It will:"), &self.effects))
+        let trash = String::from_iter(self.trash.iter().map(|line| format!("note: {line}\n")));
+        format!("{}{trash}Continue?", effect_lines(&format!("{question} It will:"), &self.effects))
     }
 }

@@ -34,10 +34,16 @@ If the operation has hooks of its own, its variables are also set. They are not 
 refused, or that finished without starting.
 ";
 
+/// Iterates over the operations, without those that share the directories of an earlier one.
+pub(super) fn owners(reference: &Reference) -> impl Iterator<Item = &OperationHooks> {
+    let mut seen = std::collections::BTreeSet::new();
+    reference.operations.iter().filter(move |operation| seen.insert(operation.prefix))
+}
+
 /// Each directory with its README.
 pub(super) fn directories(reference: &Reference) -> Vec<(String, String)> {
     let mut all = Vec::new();
-    for operation in &reference.operations {
+    for operation in owners(reference) {
         let name = HookPhase::Failed.directory(operation.prefix);
         let when = format!(
             "Executables here run after {} ({}) was denied or failed, on {}. They do not affect its outcome.",

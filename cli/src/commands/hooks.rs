@@ -114,6 +114,8 @@ pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch
         Group::Group(verb) => group::asked(verb)?,
         Group::Network(verb) => network::asked(verb),
         Group::Firewall(verb) => super::firewall::asked(verb),
+        // Its operations depend on the entries.
+        Group::Trash(_) => None,
         Group::Storage(verb) => super::storage::asked(verb)?,
         Group::Import(source) => super::import::asked(source)?,
         Group::Os(verb) => os::asked(verb)?,

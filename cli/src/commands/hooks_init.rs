@@ -82,7 +82,7 @@ fn init(dir: &Path, version: HooksVersion) -> Result<Made, Failure> {
         made.made.push(dir.to_owned());
     }
     let reference = Reference::new(version);
-    for operation in &reference.operations {
+    for operation in hook_points::owners(&reference) {
         for phase in operation.phases() {
             let path = dir.join(phase.directory(operation.prefix));
             made.directory(&path)?;

@@ -41,7 +41,7 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: InstanceVerb) -> Res
             let batch = operation(verb.clone())?;
             if let InstanceOperation::Modify { changes, operation } = &verb
                 && changes.names.len() > 1
-                && operation.depend.is_empty()
+                && OperationFlags::from(operation.clone()).depend.is_empty()
             {
                 check_all_exist(connection, changes.names.clone()).await?;
             }
@@ -126,11 +126,11 @@ fn operation(verb: InstanceOperation) -> Result<OperationBatch, Failure> {
         InstanceOperation::Reinstall { install, force, operation } => {
             let subject = Subject::Instance(install.name.clone());
             let question =
-                format!("This reinstalls instance {}; all data on its disks is lost.", install.name);
+                format!("This reinstalls instance {}, and replaces the data on its disks.", install.name);
             let reinstall = hardware::reinstall(*install)?;
             OperationBatch::one(reinstall, operation).after(question, force).about(subject)
         }
-        InstanceOperation::Modify { changes, operation } => modify(*changes, operation)?,
+        InstanceOperation::Modify { changes, operation } => modify(*changes, operation.into())?,
         InstanceOperation::Rename { name, new_name, checks: _, prompt: _, operation } => {
             OperationBatch::one(InstanceRename { instance: name, new_name }, operation)
         }

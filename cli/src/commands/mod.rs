@@ -62,6 +62,7 @@ mod storage;
 mod tag_files;
 mod tags;
 mod token;
+mod trash;
 mod user;
 mod user_namesakes;
 mod verify;
@@ -101,6 +102,7 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         Group::Group(verb) => group::run(&connection, verb).await,
         Group::Network(verb) => network::run(&connection, verb).await,
         Group::Firewall(verb) => firewall::run(&connection, verb).await,
+        Group::Trash(verb) => trash::run(&connection, verb).await,
         Group::Storage(verb) => storage::run(&connection, verb).await,
         Group::Import(source) => import::run(&connection, source).await,
         Group::Os(verb) => os::run(&connection, verb).await,

@@ -59,7 +59,11 @@ pub(super) enum Subject {
 }
 
 impl OperationBatch {
-    pub(super) fn all(operations: impl IntoIterator<Item = impl Into<Op>>, flags: OperationFlags) -> Self {
+    pub(super) fn all(
+        operations: impl IntoIterator<Item = impl Into<Op>>,
+        flags: impl Into<OperationFlags>,
+    ) -> Self {
+        let flags = flags.into();
         let operations = operations.into_iter().map(|operation| operation.into().into()).collect();
         OperationBatch {
             operations,
@@ -74,7 +78,7 @@ impl OperationBatch {
         }
     }
 
-    pub(super) fn one(operation: impl Into<Op>, flags: OperationFlags) -> Self {
+    pub(super) fn one(operation: impl Into<Op>, flags: impl Into<OperationFlags>) -> Self {
         OperationBatch::all([operation], flags)
     }
 
@@ -95,7 +99,7 @@ impl OperationBatch {
     }
 
     /// Creates a batch whose operations depend on the cluster's state.
-    pub(super) fn deferred(deferred: Deferred, flags: OperationFlags) -> Self {
+    pub(super) fn deferred(deferred: Deferred, flags: impl Into<OperationFlags>) -> Self {
         OperationBatch { deferred: Some(deferred), ..OperationBatch::all(Vec::<Op>::new(), flags) }
     }
 
@@ -312,6 +316,7 @@ pub(super) fn request(operation: Operation, flags: &OperationFlags) -> Result<Su
         parent_job: parent_job()?.unwrap_or_default(),
         will_wait: !flags.submit,
         copy_bandwidth: flags.bwlimit.unwrap_or(0),
+        purge: flags.purge,
         ..SubmitRequest::default()
     })
 }

@@ -13,21 +13,22 @@ use crate::{
 
 pub(super) async fn run(connection: &ConnectionFlags, flags: RestoreFlags) -> Result<(), Failure> {
     // A dry run names the backup and the fate of each disk. Before the jobs that the restore waits for, it would be wrong.
-    if is_asked(flags.force, &flags.operation) && flags.operation.depend.is_empty() {
-        let operation = OperationFlags {
-            dry_run: true,
-            submit: false,
-            json: false,
-            print_jobid: false,
-            ..flags.operation.clone()
-        };
-        carry_out(connection, in_place(RestoreFlags { operation, ..flags.clone() })).await?;
+    let operation = OperationFlags::from(flags.operation.clone());
+    if is_asked(flags.force, &operation) && operation.depend.is_empty() {
+        let dry_run =
+            OperationFlags { dry_run: true, submit: false, json: false, print_jobid: false, ..operation };
+        carry_out(connection, batch(flags.clone(), dry_run)).await?;
     }
     carry_out(connection, in_place(flags)).await
 }
 
 pub(super) fn in_place(flags: RestoreFlags) -> OperationBatch {
-    let RestoreFlags { name, backup, node, overwrite_disks, force, placement, operation } = flags;
+    let operation = flags.operation.clone().into();
+    batch(flags, operation)
+}
+
+fn batch(flags: RestoreFlags, operation: OperationFlags) -> OperationBatch {
+    let RestoreFlags { name, backup, node, overwrite_disks, force, placement, operation: _ } = flags;
     let nodes =
         node.into_iter().flat_map(|place| std::iter::once(place.primary).chain(place.secondary)).collect();
     let op = InstanceRestore {
@@ -36,7 +37,7 @@ pub(super) fn in_place(flags: RestoreFlags) -> OperationBatch {
         placement: placement.into(),
         ..InstanceRestore::new(name.clone(), backup.into())
     };
-    let question = format!("This replaces the disks of instance {name} with a backup; later data is lost.");
+    let question = format!("This replaces the disks of instance {name} with a backup.");
     OperationBatch::one(op, operation).after(question, force).about(Subject::Instance(name))
 }
 

@@ -50,7 +50,7 @@ pub(super) fn asked(verb: SnapshotVerb) -> Option<OperationBatch> {
         SnapshotVerb::Rollback { instance, name, force, placement, operation } => {
             let snapshot = name.as_ref().map_or("its snapshot".to_owned(), |name| format!("snapshot {name}"));
             let question = format!(
-                "This rolls instance {instance} back to {snapshot}; later data, disks and settings are lost."
+                "This rolls instance {instance} back to {snapshot}; later data, disks and settings are given up."
             );
             let rollback = SnapshotRollback {
                 placement: placement.into(),

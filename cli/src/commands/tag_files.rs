@@ -51,6 +51,7 @@ fn words(group: &mut Group) -> Option<&mut TagArgs> {
         | Group::Group(_)
         | Group::Network(_)
         | Group::Firewall(_)
+        | Group::Trash(_)
         | Group::Storage(_)
         | Group::Import(_)
         | Group::Project(_)

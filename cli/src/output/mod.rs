@@ -48,6 +48,7 @@ pub(crate) mod schedules;
 pub(crate) mod scripts;
 pub(crate) mod snapshots;
 pub(crate) mod tags;
+pub(crate) mod trash;
 pub(crate) mod upgrade;
 mod value;
 pub(crate) mod volumes;

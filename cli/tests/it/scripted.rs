@@ -274,6 +274,13 @@ impl query_service_server::QueryService for Service {
         Err(Status::unimplemented("no command asks this"))
     }
 
+    async fn list_trash(
+        &self,
+        _: Request<v1::ListTrashRequest>,
+    ) -> Result<Response<v1::ListTrashResponse>, Status> {
+        Ok(Response::new(v1::ListTrashResponse::default()))
+    }
+
     async fn list_exports(
         &self,
         _: Request<v1::ListExportsRequest>,

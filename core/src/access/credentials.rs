@@ -5,10 +5,9 @@ use std::{collections::BTreeSet, fmt};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Key, Record, Subject};
+use super::Subject;
 use crate::{
     certificates::ClientRole,
-    edit::Edit,
     names::{GroupName, TokenName, UserName},
     params::REDACTED,
 };
@@ -101,23 +100,13 @@ impl Token {
         self.secret_sha256.0.trim_start_matches(SUSPENDED)
     }
 
+    pub(crate) fn suspended_hash(&self) -> Secret {
+        Secret(format!("{SUSPENDED}{}", self.hash()))
+    }
+
     /// Returns `USER/TOKEN`.
     pub fn full_name(&self) -> String {
         format!("{}/{}", self.user, self.name)
-    }
-
-    fn replace(&self, after: Token) -> [Edit; 2] {
-        let key = Key::Token(self.secret_sha256.0.clone());
-        [Edit::AccessRemove { key }, Edit::AccessPut { record: Box::new(Record::Token(after)) }]
-    }
-
-    pub(crate) fn suspend(&self) -> [Edit; 2] {
-        self.replace(Token { secret_sha256: Secret(format!("{SUSPENDED}{}", self.hash())), ..self.clone() })
-    }
-
-    /// Makes it valid again, with whoever answers for it from now on as its creator.
-    pub(crate) fn resume(&self, creator: Option<Subject>) -> [Edit; 2] {
-        self.replace(Token { secret_sha256: Secret(self.hash().to_owned()), creator, ..self.clone() })
     }
 }
 

@@ -9,7 +9,6 @@ mod credentials;
 mod directory;
 mod project;
 mod quota;
-mod register;
 mod rights;
 
 pub use self::{
@@ -19,6 +18,5 @@ pub use self::{
     directory::{Access, Grantee, Grants, Key, Record},
     project::{Ability, Allowed, DEFAULT_PROJECT, Project, ProjectRef},
     quota::{Quota, Resource, Usage},
-    register::{Register, Withdrawal},
     rights::{Denial, Need, Principal, Rights, decide},
 };

@@ -43,6 +43,7 @@ mod node;
 mod offsite;
 mod os;
 mod standby;
+mod trash;
 mod volume;
 
 pub use adjustment::Adjustment;
@@ -58,6 +59,7 @@ pub use node::NodeCall;
 pub use offsite::{OffsiteCall, RemoteTask};
 pub use os::{DumpName, Dumps, OsContext};
 pub use standby::{DiskUpdate, StandbyCopy, StandbyDisk};
+pub use trash::{TrashCall, TrashData};
 pub use volume::{DiskMove, VolumeCall, disk_path_key};
 
 /// The active jobs, as the master reports them in its handshake. A node terminates the hook runs of all other jobs.
@@ -333,6 +335,15 @@ pub struct Cleanup {
     /// The disk of which it deletes a copy. A retry first confirms the copy that the disk has by then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_of: Option<Uuid>,
+    /// The entry of the trash that holds it back, for as long as that exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trash: Option<Uuid>,
+}
+
+impl Cleanup {
+    pub fn new(call: Call, what: String, once: bool) -> Self {
+        Cleanup { call, what, once, attempts: 0, last_error: None, copy_of: None, trash: None }
+    }
 }
 
 impl Call {

@@ -7,12 +7,11 @@ use uuid::Uuid;
 
 use super::{
     Description, GanetiCall, GuestEffect, HotplugChange, MigrationCall, MirrorCall, OsContext, Output, Sync,
-    VolumeCall, is_clean_stop,
+    TrashCall, VolumeCall, is_clean_stop,
 };
 use crate::{
     calls::BackupCall,
     devices::PoolName,
-    model::backup::manifest,
     names::{InstanceName, OsName},
     os_image::OsImage,
     params::{OsParams, Overrides},
@@ -185,6 +184,12 @@ pub enum NodeCall {
     Volume(VolumeCall),
     Backup(BackupCall),
     Ganeti(GanetiCall),
+    Trash(TrashCall),
+}
+
+/// Marks a backup's manifest as that of a guest that has shut down. No value can match, because line ends are escaped.
+fn with_shutdown(text: &str) -> String {
+    text.replacen("\n  \"did_shutdown\": false", "\n  \"did_shutdown\": true", 1)
 }
 
 impl NodeCall {
@@ -285,6 +290,7 @@ impl NodeCall {
             NodeCall::Volume(call) => call.describe(),
             NodeCall::Backup(call) => call.describe(),
             NodeCall::Ganeti(call) => call.describe(),
+            NodeCall::Trash(call) => call.describe(),
         }
     }
 
@@ -323,7 +329,7 @@ impl NodeCall {
             NodeCall::ExportPublish { manifest, .. }
             | NodeCall::Backup(BackupCall::Publish { manifest, .. }) => {
                 if is_clean_stop(outputs) == Some(true) {
-                    *manifest = manifest::with_shutdown(manifest);
+                    *manifest = with_shutdown(manifest);
                 }
             }
             NodeCall::Backup(BackupCall::Capture { since, .. }) => {
@@ -362,6 +368,7 @@ impl NodeCall {
             | NodeCall::Volume(_)
             | NodeCall::Backup(_)
             | NodeCall::Ganeti(_)
+            | NodeCall::Trash(_)
             | NodeCall::Migration(_) => {}
         }
     }

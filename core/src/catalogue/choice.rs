@@ -187,7 +187,8 @@ impl Catalogue {
             it.owner == chosen.owner
                 && it.rank() > chosen.rank()
                 && !it.is_copy_of(chosen)
-                && it.state != State::Blank
+                // The record of an upload does not say that it is blank.
+                && !self.entries.iter().any(|copy| copy.is_copy_of(it) && copy.state == State::Blank)
                 && !it.is_superseded
         })
     }

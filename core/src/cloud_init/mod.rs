@@ -39,6 +39,15 @@ pub struct CloudInit {
 }
 
 impl CloudInit {
+    /// Returns earlier settings with the present keys, so that going back revives no removed key.
+    pub(crate) fn restored(earlier: Option<Box<Self>>, present: Option<&Self>) -> Option<Box<Self>> {
+        let mut restored = earlier?;
+        if let Some(present) = present {
+            restored.ssh_keys.clone_from(&present.ssh_keys);
+        }
+        Some(restored)
+    }
+
     /// Returns settings without keys and user data.
     pub fn new(id: Uuid) -> Self {
         CloudInit {

@@ -12,6 +12,26 @@ use crate::{
 };
 
 impl Engine {
+    /// Returns the edits that record a job's cleanups at its commit, and then the further deletions that its trash holds back.
+    pub(super) fn cleanup_records(&self, id: u64) -> Vec<Edit> {
+        let plan = &self.jobs[&id].work().0.plan;
+        let planned = plan.cleanups.iter().map(|(call, once)| (call, *once));
+        let further =
+            plan.trash.deletions().filter(|(call, _)| plan.cleanups.iter().all(|(own, _)| own != *call));
+        let mut edits = Vec::new();
+        for (index, (call, once)) in planned.chain(further.map(|(call, _)| (call, false))).enumerate() {
+            // What is about to leave the configuration has its name there still.
+            let mut cleanup = Cleanup::new(call.clone(), self.in_words(id, call), once);
+            cleanup.trash = plan.trash.holder_of(call);
+            if cleanup.trash.is_none() {
+                cleanup.copy_of =
+                    self.cluster.as_ref().and_then(|it| survivors::disk_losing_copy(it, plan, call));
+            }
+            edits.push(Edit::CleanupPut { id: CleanupId::new(id, index), cleanup });
+        }
+        edits
+    }
+
     /// Begins the next cleanup, or the post phase after the last. One on a node marked offline stays recorded for later
     /// (hook rule R6).
     pub(super) fn run_cleanup(&mut self, id: u64, from: usize, now: Now) {
@@ -33,8 +53,11 @@ impl Engine {
     }
 
     fn next_cleanup(&self, id: u64, from: usize, is_meant: impl Fn(&calls::Call) -> bool) -> Option<usize> {
-        let mut cleanups = self.jobs[&id].work().0.plan.cleanups.iter().enumerate().skip(from);
+        let plan = &self.jobs[&id].work().0.plan;
+        let cleanups = plan.cleanups.iter().enumerate().skip(from);
         cleanups
+            // Even if its entry is gone by now: another job may have restored it.
+            .filter(|(_, (call, _))| plan.trash.holder_of(call).is_none())
             .find(|(index, (call, _))| is_meant(call) && !self.is_held(CleanupId::new(id, *index)))
             .map(|(index, _)| index)
     }

@@ -17,6 +17,8 @@ pub struct FollowUps {
     pub operations: Vec<FollowUp>,
     /// The serial number that the parent's object must still have, up to the first child that is no dry run.
     serial: Option<u32>,
+    /// See [`SubmitContext::purges`].
+    pub purges: bool,
 }
 
 impl FollowUps {
@@ -39,6 +41,7 @@ impl FollowUps {
             let (id, uuid, mut context) = draw();
             context.awaits_admission = true;
             context.copy_bandwidth = parent.context.copy_bandwidth;
+            context.purges = self.purges;
             context.caller = parent.context.caller.clone();
             context.is_confined = parent.context.is_confined;
             context.project = parent.context.confined_to().cloned();
@@ -87,8 +90,11 @@ impl Engine {
         };
         // A parent that commits edits has made the first change itself.
         let serial = if plan.edits.is_empty() { job.submission.context.precondition.serial } else { None };
+        let has_trash = self.cluster.as_ref().is_some_and(|cluster| !cluster.is_upgrading);
+        let purges =
+            job.submission.context.purges || (has_trash && job.submission.op.properties().is_scratch);
         if !operations.is_empty() {
-            self.output.follow_ups.push(FollowUps { job: id, operations, serial });
+            self.output.follow_ups.push(FollowUps { job: id, operations, serial, purges });
         }
     }
 

@@ -109,8 +109,10 @@ impl Engine {
         }
     }
 
-    /// Whether a cleanup waits for the comparison with the nodes.
-    pub(super) fn is_held(&self, cleanup: CleanupId) -> bool {
-        self.cluster.as_ref().is_some_and(|it| it.unconfirmed.cleanups.contains(&cleanup))
+    /// Whether a cleanup waits for the comparison with the nodes, or is in the trash.
+    pub(super) fn is_held(&self, id: CleanupId) -> bool {
+        let Some(cluster) = &self.cluster else { return false };
+        let is_in_trash = cluster.cleanups.get(&id).is_some_and(|cleanup| cluster.is_in_trash(cleanup));
+        is_in_trash || cluster.unconfirmed.cleanups.contains(&id)
     }
 }

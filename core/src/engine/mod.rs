@@ -65,6 +65,7 @@ mod revocation;
 mod slots;
 mod steps;
 mod team_locks;
+mod trash;
 mod workflow;
 
 use std::{
@@ -96,6 +97,7 @@ pub use placing::{AllocatorCall, DENIALS_MAX, JobPlacement, PlaceQuery, PlacingS
 pub use precedence::{MASTER_USER, STALLED_AFTER_MS};
 pub use recover::Stored;
 pub use rerun::{HookRerun, RerunError, meaning};
+pub use trash::TrashNews;
 
 pub use queue::{DEPENDS_MAX, Dependency, Ending, Priority, PriorityError, WaitReason};
 
@@ -183,6 +185,8 @@ pub enum Input {
     RemoteListed(Box<crate::offsite::OffsiteChange>),
     /// The nodes agree with these parts of such a store.
     Confirmed(Unconfirmed),
+    /// Nodes have reported on entries of the trash.
+    Trash(TrashNews),
     /// The job filters are replaced.
     JobFilters(Vec<JobFilter>),
 }
@@ -456,6 +460,7 @@ impl Engine {
             Input::CallAnswered(call, answer) => self.call_answered(&call, answer, now),
             Input::DirectoryRan(job, run) => self.record_run(job, *run),
             Input::Retry => {
+                self.expire_trash(now);
                 self.retry();
                 self.deliver_all(now);
             }
@@ -472,6 +477,7 @@ impl Engine {
             Input::ExportsChecked(changes) => self.exports_checked(changes),
             Input::RemoteListed(change) => self.remote_listed(*change),
             Input::Confirmed(parts) => self.confirmed(parts),
+            Input::Trash(news) => self.trash_reported(news),
             Input::JobFilters(filters) => self.change_filters(filters, now),
             Input::Hosts(hosts) => self.ledger.set_hosts(hosts),
             Input::AllocatorAnswered(call, answer) => self.allocator_answered(&call, answer, now),

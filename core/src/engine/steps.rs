@@ -5,11 +5,11 @@ use super::{
     Outcome, Stage, cleanups::retried_cleanup, revocation::changes_access,
 };
 use crate::{
-    calls::{self, CallAnswer, Cleanup, MirrorCall, NodeCall, PAUSE_KEY},
+    calls::{self, CallAnswer, MirrorCall, NodeCall, PAUSE_KEY},
     edit::Edit,
     model::{CleanupId, CopyState, Instance},
     names::InstanceName,
-    ops::{Step, StepKind, common::survivors},
+    ops::{Step, StepKind},
     text::on_node,
     uuids::with_names,
 };
@@ -140,6 +140,10 @@ impl Engine {
                 }
                 return self.step_done(id, output, now);
             }
+            CallAnswer::Failed(why) if matches!(kind, StepKind::Attempted { .. }) => {
+                self.job_mut(id).work_mut().0.plan.keep_replicas_after(&call);
+                self.named(id, &why)
+            }
             CallAnswer::Failed(why) => self.named(id, &why) + &self.remedy(&call, &why).unwrap_or_default(),
             CallAnswer::NotReached(why) => format!("node unreachable: {why}"),
         };
@@ -164,11 +168,11 @@ impl Engine {
 
     /// The job goes on to the next step, unless a cancel was asked for.
     fn step_done(&mut self, id: u64, mut output: calls::Output, now: Now) {
-        let job = self.job_mut(id);
         // A master of the previous release would refuse the job's record.
-        if !job.submission.context.has_current_level {
+        if self.cluster.as_ref().is_some_and(|cluster| cluster.is_upgrading) {
             output.is_clean_stop = None;
         }
+        let job = self.job_mut(id);
         let is_canceling = job.canceling;
         let (prepared, Stage::Step { index, outputs }) = job.work_mut() else {
             unreachable!("job {id} ends a step at another stage")
@@ -273,15 +277,9 @@ impl Engine {
         if has_steps {
             job.timings.steps_ms = Some(now.mono_ms.saturating_sub(since_ms));
         }
-        let plan = &self.jobs[&id].work().0.plan;
-        edits.extend(plan.cleanups.iter().enumerate().map(|(index, (call, once))| {
-            // What is about to leave the configuration has its name there still.
-            let what = self.in_words(id, call);
-            let copy_of = self.cluster.as_ref().and_then(|it| survivors::disk_losing_copy(it, plan, call));
-            let cleanup =
-                Cleanup { call: call.clone(), what, once: *once, attempts: 0, last_error: None, copy_of };
-            Edit::CleanupPut { id: CleanupId::new(id, index), cleanup }
-        }));
+        edits.extend(self.jobs[&id].work().0.plan.trash.edits(id, now.wall_ms));
+        edits.extend(self.cleanup_records(id));
+        let changes_nodes = edits.iter().any(|edit| matches!(edit, Edit::NodePut { .. }));
         let before = self.cluster.as_ref().filter(|_| edits.iter().any(changes_access)).cloned();
         if !edits.is_empty() {
             self.apply(edits);
@@ -291,6 +289,10 @@ impl Engine {
         }
         for call in settled {
             self.settle(|failed| *failed == call);
+        }
+        // A node that is online again gets its cleanups before any repair needs them.
+        if changes_nodes {
+            self.retry();
         }
         self.ask_follow_ups(id);
         self.run_cleanup(id, 0, now);

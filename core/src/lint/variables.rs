@@ -87,9 +87,9 @@ fn add_mode(name: &str, content: &[u8]) -> Option<Finding> {
         return None;
     }
     let surprise = format!(
-        "{VARIABLE_PREFIX}{name} is `import` for an OVF package too, with an empty {VARIABLE_PREFIX}SRC_PATH, and `clone` for a clone"
+        "{VARIABLE_PREFIX}{name} is `import` for an OVF package too, with an empty {VARIABLE_PREFIX}SRC_PATH, `clone` for a clone, and `restore` for the trash"
     );
-    Some(Finding::new(Rule::AddMode, surprise, "handle both, and mention OVF in a comment to silence this"))
+    Some(Finding::new(Rule::AddMode, surprise, "handle these, and mention OVF in a comment to silence this"))
 }
 
 /// Lists the variables that a script reads although only the other version of the interface sets them. A script that reads

@@ -45,6 +45,7 @@ impl Cluster {
     pub fn reduced_to(&self, projects: &BTreeSet<Uuid>) -> Cluster {
         let instances = projects.iter().flat_map(|project| self.instances.in_project(*project));
         let instances = Instances::from_iter(instances.map(|it| (it.name.clone(), it.clone())));
+        let trash = self.trash.values().filter(|entry| projects.contains(&entry.project));
         let projects = Vec::from_iter(projects.iter().filter_map(|uuid| self.project(*uuid)));
         let used =
             BTreeSet::from_iter(instances.values().flat_map(|it| &it.nics).filter_map(|nic| nic.network));
@@ -92,6 +93,7 @@ impl Cluster {
             images: images.map(|(name, image)| (name.clone(), image.clone())).collect(),
             clients: Default::default(),
             cleanups: Default::default(),
+            trash: trash.map(|entry| (entry.uuid, entry.clone())).collect(),
             roll: None,
             pools: self.pools.clone(),
             backup_schedules: Default::default(),

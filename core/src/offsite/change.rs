@@ -65,6 +65,8 @@ pub enum OffsiteChange {
     /// Sets whether the standby instance of a source has been promoted or removed.
     SourceEnded(RemoteName, Uuid, bool),
     HistoryRemove(Uuid),
+    /// An instance is back from the trash.
+    HistoryPut(Box<BackupHistory>),
 }
 
 impl OffsiteChange {
@@ -113,6 +115,7 @@ impl OffsiteChange {
             | Self::InstanceFailure(instance, ..)
             | Self::AwaitsStart(instance, _)
             | Self::HistoryRemove(instance) => Some(*instance),
+            Self::HistoryPut(history) => Some(history.instance),
         }
     }
 
@@ -175,6 +178,7 @@ impl OffsiteChange {
                 offsite.change_remote(&name, |it| it.state.end_source(source, has_ended))
             }
             Self::HistoryRemove(instance) => drop(offsite.histories.remove(&instance)),
+            Self::HistoryPut(history) => offsite.histories.insert(history.instance, *history),
         }
     }
 }

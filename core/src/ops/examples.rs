@@ -4,20 +4,24 @@
 mod backups;
 mod clones;
 mod creations;
+mod dead_primaries;
 mod firewall;
 mod guest_setup;
 mod standbys;
 mod storage;
 mod teams;
+mod trash;
 
 pub use self::backups::{remote_add, remote_name, schedule_name, with_backups, with_remote, with_snapshot};
 pub use self::clones::clones;
 pub use self::creations::creations;
+pub use self::dead_primaries::{fenced, guarded, lost};
 pub use self::firewall::with_firewall;
 pub use self::guest_setup::{SECRET, cloud_init, image, private_params, with_image};
 pub use self::standbys::{STANDBY, following, offered, standby_update, with_standby};
 pub use self::storage::{ceph_on_offline_node, in_pool, pool, with_pools};
 pub use self::teams::{BLUE, label, with_team};
+pub use self::trash::{trashed_backups, trashed_content, trashed_instance, trashed_snapshot, trashed_writes};
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -38,13 +42,12 @@ use crate::{
     master_address::MasterAddress,
     model::{
         Client, Cluster, CopyState, Defaults, Disk, Export, ExportedDisk, Instance, InstanceParams, Mirror,
-        Nic, Node, NodeMode,
+        Nic, Node,
     },
     names::{ClientName, ClusterName, GroupName, InstanceName, NetworkName, NodeName, OsName},
     networks::{Connection, LinkMode, MacPrefix, Network, Subnet},
     node_access::NodeAccess,
     params::{Overrides, ParamChange, ParamSet},
-    recovery::{Guard, GuardRecord},
     tags::{Tag, TagObject, Tagged, Tags},
 };
 
@@ -244,39 +247,6 @@ pub fn in_sync(name: &str) -> Cluster {
     cluster
 }
 
-/// The same, but the instance's primary is marked offline and a command can fence it.
-pub fn fenced(name: &str) -> Cluster {
-    let mut cluster = in_sync(name);
-    let primary = cluster.instances[&instance_name(name)].primary.clone();
-    cluster.nodes.get_mut(&primary).expect("it is an example").offline = true;
-    cluster.fence_command = Some("/usr/local/sbin/fence".to_owned());
-    cluster
-}
-
-/// The same, with three master candidates and a write guard on each of the instance's mirrors.
-pub fn guarded(name: &str) -> Cluster {
-    let mut cluster = fenced(name);
-    cluster.nodes.update(|node| node.master_candidate = true);
-    record_guards(cluster.instances.get_mut(&instance_name(name)).expect("it is an example"));
-    cluster
-}
-
-fn record_guards(instance: &mut Instance) {
-    let record = GuardRecord { guard: Guard { generation: 0, run: 1 }, released: false };
-    instance.disks.iter_mut().flat_map(|disk| &mut disk.mirrors).for_each(|copy| copy.guard = Some(record));
-}
-
-/// As [`fenced`], but the primary is lost, and the instance has `on_failure=recover` and write guards.
-pub fn lost(name: &str) -> Cluster {
-    let mut cluster = fenced(name);
-    let instance = cluster.instances.get_mut(&instance_name(name)).expect("it is an example");
-    instance.params.be = instance.params.be.under(&overrides("on_failure=recover"));
-    record_guards(instance);
-    let mode = NodeMode::Lost { since_ms: 1, fenced: false };
-    cluster.nodes.get_mut(&instance.primary).expect("it is an example").set_mode(Some(mode));
-    cluster
-}
-
 /// An export with a disk of 128 MiB and one of 64 MiB.
 pub(crate) fn export(instance: &str, node: &str) -> Export {
     let disk = |(index, size_mib): (usize, u64)| ExportedDisk {
@@ -339,7 +309,8 @@ pub fn new_cluster() -> Cluster {
         instances: Default::default(),
         exports: Default::default(),
         clients: BTreeMap::new(),
-        cleanups: BTreeMap::new(),
+        cleanups: Default::default(),
+        trash: Default::default(),
         images: Default::default(),
         pools: Default::default(),
         backup_schedules: Default::default(),

@@ -8,7 +8,7 @@ use crate::{
     catalogue::Purpose,
     model::Cluster,
     names::{InstanceName, NodeName},
-    ops::{BackupChoice, SnapshotRollback},
+    ops::{BackupChoice, SnapshotRollback, TrashNeeds},
     shared_map::SharedMap,
     tags::TagObject,
 };
@@ -28,6 +28,8 @@ pub enum KnownName<'a> {
     /// An instance, and one of its backups.
     Backup(&'a mut InstanceName, &'a mut BackupChoice, Purpose),
     Node(&'a mut NodeName),
+    /// An entry of the trash, and what its restore must lock.
+    Trashed(Uuid, &'a mut TrashNeeds),
     /// A node, or something else whose name stays as it is.
     MaybeNode(&'a mut String),
 }
@@ -46,6 +48,11 @@ fn write_out_export(source: &mut ImportSource, cluster: &Cluster) {
 impl KnownName<'_> {
     fn write_out(self, cluster: &Cluster) {
         match self {
+            // A repeated removal of `shop` must not go on to `shop.example.org`.
+            KnownName::Instance(name)
+                if !cluster.instances.contains_key(name) && cluster.has_trashed_instance(name) => {}
+            KnownName::Exported(name) if cluster.trash.values().any(|entry| entry.name == *name) => {}
+            KnownName::Trashed(entry, needs) => *needs = TrashNeeds::of(cluster, entry),
             KnownName::Instance(name) => *name = name.meant(&cluster.instances).unwrap_or(name).clone(),
             KnownName::Exported(name) => {
                 let exported: SharedMap<InstanceName, ()> =

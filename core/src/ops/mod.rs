@@ -68,6 +68,7 @@ mod snapshot;
 mod standby;
 mod storage;
 mod tags;
+mod trash;
 pub use schedule::settings::ScheduleSettings;
 
 #[cfg(test)]
@@ -93,6 +94,7 @@ pub use common::hooks::points::{
 pub use common::hooks::{HookObject, HookRow, Hooks};
 pub use common::placing::{OpenRoles, PlacementOptions, Survey, resolved};
 pub use common::plan::{FollowUp, HookNodes, Plan, Prepared, Step, StepKind};
+pub use common::planned_trash::{PlannedEntry, PlannedTrash};
 pub use common::precondition::Precondition;
 pub use common::properties::{GlobalGuard, Properties, Rescue};
 pub use common::replica_check::{ReplicaCheck, ReplicaSource};
@@ -536,6 +538,9 @@ operations! {
     standby::update::StandbyUpdate,
     standby::promote::InstancePromote,
     standby::promote_all::BackupPromote,
+    trash::restore::TrashRestore,
+    trash::revert::TrashRevert,
+    trash::purge::TrashPurge,
 }
 
 pub use access::{login_policy_set::FactorRule, project_settings::ProjectSettings};
@@ -567,3 +572,4 @@ pub use remote::settings::RemoteSettings;
 pub use rules::prepare::cluster_for;
 pub use rules::{authorize::Authorized, delegation::image_owner};
 pub use standby::{follow::StandbySettings, update::ChosenOffer};
+pub use trash::common::TrashNeeds;

@@ -48,5 +48,5 @@ pub use node_filter::{NodeFields, NodeFilter};
 pub use os::{OsParams, PrivateOsParams, REDACTED, SecretOsParams};
 pub use overrides::{Overrides, ParamChange, RESET};
 pub use table::{Applies, ParamDef, ParamSet, Params, Support};
-pub use upkeep::{Period, SizeLimit, UpkeepParams};
+pub use upkeep::{Period, SizeLimit, TrashPeriod, UpkeepParams};
 pub use value::{CdromImage, Count, HostPath, Line, Memory, ParamValue, ValueKind};

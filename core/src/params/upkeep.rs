@@ -1,6 +1,6 @@
 //! Upkeep parameters (`--upkeep`): how long history is kept, and how often the master checks the cluster and its backups.
 //!
-//! Everything is off by default, so that an upgrade deletes nothing. `gnt-cluster init` sets [`UpkeepParams::ADVISED`].
+//! All deletions and checks are off by default, so that an upgrade deletes nothing. `gnt-cluster init` sets [`UpkeepParams::ADVISED`].
 
 use super::{ParamValue, ValueKind, table::params};
 use crate::{amounts, duration, time_zone::DAY_MS};
@@ -9,6 +9,7 @@ const HOUR_MS: u64 = 3_600_000;
 /// A century. Sums of times and periods cannot overflow.
 const PERIOD_MS_MAX: u64 = 36_500 * DAY_MS;
 const NEVER: &str = "never";
+const NONE: &str = "none";
 
 params! {
     /// The resolved upkeep parameters of the cluster.
@@ -22,6 +23,8 @@ params! {
     delete_jobs_above: SizeLimit = "never", Immediately;
     /// Time for which the generations of a removed instance are kept, on nodes and on remotes.
     delete_removed_backups_after: Period<48> = "never", Immediately;
+    /// Time for which the trash keeps what jobs remove or overwrite. A change applies to later entries.
+    trash_period: TrashPeriod = "7d", Immediately;
     /// Interval of the full verification of the cluster.
     verify_every: Period<1> = "never", Immediately;
     /// Interval at which each instance's backups on nodes are read and compared with their checksums.
@@ -72,6 +75,29 @@ impl<const HOURS_MIN: u64> ParamValue for Period<HOURS_MIN> {
             Some(ms) if ms.is_multiple_of(DAY_MS) => format!("{}d", ms / DAY_MS),
             Some(ms) => format!("{}h", ms / HOUR_MS),
         }
+    }
+}
+
+/// A time in milliseconds; `None` for `none`. It has no `never`, which could mean either extreme.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TrashPeriod(pub Option<u64>);
+
+impl ParamValue for TrashPeriod {
+    const KIND: ValueKind = ValueKind::Text;
+
+    fn accepted() -> String {
+        format!("whole hours or days from 1h to 36500d, such as 7d, or {NONE}")
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        if text.eq_ignore_ascii_case(NONE) {
+            return Some(TrashPeriod(None));
+        }
+        Period::<1>::parse(text)?.0.map(|ms| TrashPeriod(Some(ms)))
+    }
+
+    fn show(&self) -> String {
+        self.0.map_or_else(|| NONE.to_owned(), |ms| Period::<1>(Some(ms)).show())
     }
 }
 

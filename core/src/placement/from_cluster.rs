@@ -1,6 +1,6 @@
 //! Builds the model of a live cluster from its configuration and its hosts.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use super::{
     cpus::GuestCpu,
@@ -110,6 +110,19 @@ fn can_move(cluster: &Cluster, instance: &Instance) -> bool {
         && instance.disks.iter().all(is_ready)
 }
 
+/// Returns a host without the space of the trash that never gives way. All other trash counts as free.
+fn without_pinned<'a>(cluster: &Cluster, node: &NodeName, host: &'a Host) -> Cow<'a, Host> {
+    let mut host = Cow::Borrowed(host);
+    if cluster.trash.values().any(|entry| entry.is_pinned() && entry.node == *node) {
+        let Host { disk_mib, pools, .. } = host.to_mut();
+        let added = pools.iter_mut().map(|(pool, state)| (pool, &mut state.capacity_mib));
+        for (pool, capacity_mib) in added.chain([(&PoolName::FILE, disk_mib)]) {
+            *capacity_mib = capacity_mib.map(|mib| mib.saturating_sub(cluster.pinned_mib(node, pool)));
+        }
+    }
+    host
+}
+
 /// Returns the totals of a host with the ratios applied, and the limits for its instances.
 fn sizes(cluster: &Cluster, host: Option<&Host>, overcommit: Overcommit) -> Option<(Amounts, Amounts)> {
     let host = host?;
@@ -130,7 +143,8 @@ fn sizes(cluster: &Cluster, host: Option<&Host>, overcommit: Overcommit) -> Opti
 
 /// Returns the amounts that a node's instances may have, if the node has reported its resources.
 pub fn limits_of(cluster: &Cluster, node: &NodeName, host: Option<&Host>) -> Option<Amounts> {
-    sizes(cluster, host, cluster.ipolicy_on(node).overcommit()).map(|(_, limit)| limit)
+    let host = host.map(|host| without_pinned(cluster, node, host));
+    sizes(cluster, host.as_deref(), cluster.ipolicy_on(node).overcommit()).map(|(_, limit)| limit)
 }
 
 /// Returns the amounts that a node's primary and secondary instances take of it.
@@ -200,7 +214,8 @@ fn layout_of(cluster: &Cluster, hosts: &Hosts) -> Layout {
     let needs = cluster.hypervisor_needs();
     let node = |node: &Node| {
         let group = cluster.groups.keys().position(|uuid| *uuid == node.group)?;
-        let host = hosts.known.get(&node.name).map(|host| &**host);
+        let host = hosts.known.get(&node.name).map(|host| without_pinned(cluster, &node.name, host));
+        let host = host.as_deref();
         let measured = sizes(cluster, host, groups[group].policy.overcommit());
         let (total, limit) = measured.unwrap_or((UNMEASURED, UNMEASURED));
         let lacks = || Some(format!("lacks {}", host?.facts.lacks(&needs)?));

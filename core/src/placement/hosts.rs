@@ -16,6 +16,8 @@ pub struct Host {
     pub facts: NodeFacts,
     /// The size of the file system for disks.
     pub disk_mib: Option<u64>,
+    /// Whether that file system is so full that the node frees all trash in it.
+    pub is_too_full_for_trash: bool,
     /// Whether it has no directory for shared disks.
     pub lacks_shared_storage: bool,
     /// The modes in which it cannot enforce security groups.
@@ -34,6 +36,8 @@ pub struct PoolState {
     pub is_thin: bool,
     /// Whether it takes no new volumes.
     pub is_full: bool,
+    /// Whether the node frees all trash in it.
+    pub is_too_full_for_trash: bool,
     /// The reason why the node cannot use it.
     pub problem: Option<String>,
 }

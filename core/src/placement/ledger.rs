@@ -64,6 +64,7 @@ impl Ledger {
             | ConfigPart::Group(_)
             | ConfigPart::ClusterTags
             | ConfigPart::Roll
+            | ConfigPart::Trash(_)
             | ConfigPart::BackupSchedules
             | ConfigPart::Remotes
             | ConfigPart::BackupHistory(_)

@@ -3,7 +3,7 @@
 /// What variables are; `n` counts from 0.
 pub(super) const MEANINGS: &[(&str, &str)] = &[
     ("ABSOLUTE", "True if AMOUNT is the new size, False if it is added to the current one"),
-    ("ADD_MODE", "create, import (from a backup or an OVF package) or clone"),
+    ("ADD_MODE", "create, import (a backup or an OVF package), clone or restore (the trash)"),
     ("ALLOW_RUNTIME_CHANGES", "False: a guest's memory is not changed for a migration"),
     ("AMOUNT", "MiB by which, or to which, the disk grows"),
     ("CLUSTER_TAGS", "the cluster's tags, separated by spaces"),

@@ -22,6 +22,8 @@ pub struct Kind {
     pub fences: bool,
     /// Whether a node can list the volumes.
     pub lists: bool,
+    /// Whether a node can tell how full the pool is.
+    pub reports_space: bool,
     pub params: &'static [PoolParam],
     /// Whether pools and disks may have other parameters, which the node passes on.
     pub passes_params: bool,
@@ -42,6 +44,7 @@ const FILE: Kind = Kind {
     storage_type: "file",
     fences: false,
     lists: true,
+    reports_space: true,
     params: &[PoolParam::required("dir", Syntax::Path, "An existing directory on each node.")],
     passes_params: false,
     selector: None,
@@ -59,6 +62,7 @@ pub const KINDS: &[Kind] = &[
         storage_type: "lvm-vg",
         fences: false,
         lists: true,
+        reports_space: true,
         params: &[
             PoolParam::required("vg", Syntax::Name, "The volume group on each node."),
             PoolParam::optional(
@@ -87,6 +91,7 @@ pub const KINDS: &[Kind] = &[
         storage_type: "rados",
         fences: true,
         lists: true,
+        reports_space: true,
         params: &[
             PoolParam::optional("pool", Syntax::Name, "rbd", "The Ceph pool.").fixed(),
             PoolParam::optional("namespace", Syntax::Name, "", "An RBD namespace in that pool.").fixed(),
@@ -128,11 +133,18 @@ pub const KINDS: &[Kind] = &[
         storage_type: "ext",
         fences: false,
         lists: false,
+        reports_space: false,
         params: &[
             PoolParam::required(
                 "provider",
                 Syntax::Name,
                 "The name of the provider's directory in `extstorage_dirs`.",
+            ),
+            PoolParam::optional(
+                "keep_trash",
+                Syntax::YesNo,
+                "no",
+                "Whether removed volumes go to the trash, although nothing frees them when the storage fills up.",
             ),
             TIMEOUT,
         ],

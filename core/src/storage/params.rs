@@ -17,6 +17,7 @@ pub(super) enum Syntax {
     Name,
     Path,
     Seconds,
+    YesNo,
 }
 
 impl Syntax {
@@ -33,6 +34,7 @@ impl Syntax {
                 text.starts_with('/') && text.split('/').all(|part| part != ".."),
                 "an absolute path without ..",
             ),
+            Syntax::YesNo => (["yes", "no"].contains(&text), "yes or no"),
             Syntax::Seconds => {
                 (text.parse().is_ok_and(|seconds: u32| (1..=86_400).contains(&seconds)), "1 to 86400 seconds")
             }

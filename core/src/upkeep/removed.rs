@@ -51,7 +51,7 @@ impl RemovedOwners {
 
 /// Lists the generations on nodes whose instance was removed. A plain export is not among them: it may serve as a template.
 pub fn removed_generations(cluster: &Cluster) -> Vec<&Export> {
-    let present = BTreeSet::from_iter(cluster.instances.values().map(|it| it.uuid));
+    let present = cluster.restorable_instances();
     let is_removed = |export: &&Export| export.owner.is_some_and(|owner| !present.contains(&owner));
     cluster.exports.values().filter(|it| it.generation.is_some()).filter(is_removed).collect()
 }

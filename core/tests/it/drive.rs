@@ -292,7 +292,7 @@ impl Drive {
     }
 
     pub(crate) fn handle(&mut self, input: Input) {
-        self.now.wall_ms += 1;
+        // The wall clock stands still, so that runs with more inputs commit the same times.
         self.now.mono_ms += 1;
         let output = self.engine.handle(input, self.now);
         self.record(output);

@@ -31,7 +31,8 @@ fn fields(record: &impl serde::Serialize, ignored: &[&str]) -> BTreeMap<String, 
 /// Returns an instance's settings, with those that it inherits.
 fn settings(cluster: &Cluster, instance: &Instance) -> impl PartialEq {
     const ELSEWHERE: &[&str] = &["name", "primary", "up", "snapshots", "disks", "standby"];
-    const BOOKKEEPING: &[&str] = &["modified_ms", "serial", "next_mirror_id", "generation", "recovered_ms"];
+    const BOOKKEEPING: &[&str] =
+        &["modified_ms", "serial", "next_mirror_id", "generation", "recovered_ms", "had_unclean_stop"];
     let disks = Vec::from_iter(
         instance.disks.iter().map(|disk| fields(disk, &["volume", "mirrors", "was_recreated"])),
     );
@@ -91,6 +92,7 @@ fn cluster_changes(old: &Cluster, new: &Cluster) -> Vec<Change> {
             instances: _,
             exports: _,
             cleanups: _,
+            trash: _,
             unconfirmed: _,
             is_upgrading: _,
             uuid,

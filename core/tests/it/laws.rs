@@ -312,7 +312,8 @@ fn a_cleanup_that_fails_is_kept_and_tried_again() {
         let cleanups = plain.prepared().plan.cleanups.clone();
         for (index, (call, once)) in cleanups.iter().enumerate() {
             let away = case.cluster.as_ref().zip(call.node()).and_then(|(c, node)| c.nodes.get(node));
-            if away.is_some_and(|node| node.offline) {
+            if away.is_some_and(|node| node.offline) || plain.prepared().plan.trash.holder_of(call).is_some()
+            {
                 continue;
             }
             for fault in CALL_FAULTS {

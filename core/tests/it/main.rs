@@ -26,6 +26,7 @@ mod restart;
 mod seeds;
 mod stored;
 mod survivors;
+mod trash;
 mod undone;
 mod workflows;
 mod world;

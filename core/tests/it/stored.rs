@@ -47,6 +47,7 @@ pub(crate) fn store_record(stored: &mut Option<Cluster>, cluster: Option<&Cluste
         },
         ConfigPart::Client(key) => store_entry!(clients, key),
         ConfigPart::Cleanup(key) => store_entry!(cleanups, key),
+        ConfigPart::Trash(key) => store_entry!(trash, key),
         ConfigPart::Group(key) => store_entry!(groups, key),
         ConfigPart::Network(key) => store_entry!(networks, key),
         ConfigPart::Pools => stored.pools = cluster.pools.clone(),

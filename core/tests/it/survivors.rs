@@ -14,7 +14,12 @@ fn no_operation_gives_up_a_copy_for_one_that_is_missing() {
     let keeps_data = |op: &Op| {
         !matches!(
             op,
-            Op::InstanceRemove(_) | Op::SnapshotRollback(_) | Op::InstanceRestore(_) | Op::DisksRecreate(_)
+            Op::InstanceRemove(_)
+                | Op::SnapshotRollback(_)
+                | Op::InstanceRestore(_)
+                | Op::DisksRecreate(_)
+                | Op::InstanceReinstall(_)
+                | Op::TrashRevert(_)
         )
     };
     for case in cases().into_iter().filter(|case| keeps_data(&case.op)) {

@@ -3,6 +3,7 @@
 //! Every call may come twice and then changes nothing more, as the contract of calls wants it.
 
 mod backups;
+mod checks;
 mod ganeti;
 mod inventory;
 
@@ -14,7 +15,7 @@ use std::{
 use muster_core::{
     calls::{
         Call, CallAnswer, CopyEndpoint, MasterCall, MigrationCall, MirrorCall, MirrorStatus, NodeCall,
-        Output, Sync, VolumeCall,
+        Output, Sync, TrashCall, VolumeCall,
     },
     master_address::MasterAddress,
     model::{Cluster, Export, Instance},
@@ -111,7 +112,8 @@ impl World {
             }
         }
         world.add_backups(cluster);
-        for export in cluster.exports.values().filter(|it| it.generation.is_none()) {
+        world.add_trash(cluster);
+        for export in backups::all(cluster).filter(|it| it.generation.is_none()) {
             let images =
                 (0..export.disks.len()).map(|index| (Export::image(index), format!("saved {index}")));
             let directory = Directory { published: true, images: images.collect() };
@@ -124,6 +126,10 @@ impl World {
     pub(crate) fn lose(&mut self, files: impl Iterator<Item = Uuid>) {
         self.lost = files.collect();
         self.disks.retain(|(_, disk), _| !self.lost.contains(disk));
+    }
+
+    pub(crate) fn bring_back(&mut self, node: &NodeName) {
+        self.offline.remove(node);
     }
 
     pub(crate) fn content(&self, volume: Uuid) -> Option<&str> {
@@ -213,6 +219,7 @@ impl World {
                 self.guests.remove(&(node.clone(), *instance));
                 self.awaited.remove(&(node.clone(), *instance));
                 self.open.remove(&(node.clone(), *instance));
+                return Ok(Output { is_clean_stop: Some(true), ..Output::default() });
             }
             NodeCall::GuestResume { instance, name } | NodeCall::GuestReboot { instance, name, .. } => {
                 if !self.guests.contains(&(node.clone(), *instance)) {
@@ -226,7 +233,14 @@ impl World {
                 }
                 self.present_volumes(node, guest)?;
             }
-            NodeCall::OsVerify { .. } | NodeCall::Hotplug { .. } => {}
+            NodeCall::OsVerify { .. }
+            | NodeCall::Hotplug { .. }
+            | NodeCall::Trash(TrashCall::Keep { .. }) => {}
+            NodeCall::Trash(TrashCall::Reclaim { data }) => {
+                for volume in &data.volumes {
+                    self.disks.get(&self.at(node, volume.name)).ok_or("no longer in the trash")?;
+                }
+            }
             NodeCall::ImagePublish { image, .. } => drop(self.images.insert(image.uuid)),
             NodeCall::ImageCapture { image, .. } => drop(self.images.insert(image.uuid)),
             NodeCall::ImageRemove { image } => drop(self.images.remove(image)),
@@ -486,105 +500,5 @@ impl World {
             MasterCall::TakeAddress { address } => self.master_address.clone_from(address),
         }
         Ok(Output::default())
-    }
-
-    /// Invariant: the world holds what the configuration says, and nothing else but what is still to be destroyed.
-    pub(crate) fn check(&self, cluster: Option<&Cluster>) {
-        let Some(cluster) = cluster else {
-            assert!(!self.ca && self.certificates.is_empty() && self.disks.is_empty(), "{self:?}");
-            assert_eq!(self.master_address, None);
-            return;
-        };
-        assert!(self.ca);
-        for node in cluster.nodes.values().filter(|node| !node.offline) {
-            let used = [self.certificates.get(&node.name), self.signed.get(&node.name)];
-            let pinned = used.into_iter().flatten().any(|used| node.fingerprints.contains(used));
-            assert!(pinned, "{}: {used:?} are not among {:?}", node.name, node.fingerprints);
-        }
-        let candidates = cluster.nodes.values().filter(|node| node.master_candidate);
-        let candidates: BTreeMap<_, _> =
-            candidates.map(|node| (node.name.clone(), node.primary_ip)).collect();
-        assert_eq!(self.candidates, candidates, "who votes, and where");
-        assert_eq!(self.master_address, cluster.master_address);
-        assert!(cluster.clients.values().all(|client| !client.fingerprint.is_empty()));
-        self.check_disks(cluster);
-        self.check_images(cluster);
-        self.check_backups(cluster);
-        let away = |node: &NodeName| self.offline.contains(node);
-        let up = cluster.instances.values().filter(|instance| instance.up && !away(&instance.primary));
-        let guests: BTreeSet<_> = up.map(|instance| (instance.primary.clone(), instance.uuid)).collect();
-        assert_eq!(self.guests, guests, "guests");
-        // A guest stays paused until the commit of its disks' move has reached it.
-        let is_moving = cluster
-            .cleanups
-            .values()
-            .any(|it| matches!(it.call, Call::Node(_, NodeCall::Volume(VolumeCall::MoveCommit(_)))));
-        for instance in cluster.instances.values().filter(|_| !is_moving) {
-            let open = self.open.get(&(instance.primary.clone(), instance.uuid));
-            assert!(
-                open.is_none_or(|open| *open == volumes(instance)),
-                "{} has {open:?} open",
-                instance.name
-            );
-        }
-        // What was on a node that left while it was offline is forgotten with it.
-        let members = self.exports.keys().filter(|(node, _)| cluster.nodes.contains_key(node));
-        let mut exports: BTreeSet<_> = members.cloned().collect();
-        for export in cluster.exports.values().filter(|it| it.generation.is_none()) {
-            assert!(!export.path.is_empty(), "the path is filled in");
-            let key = (export.node.clone(), export.uuid);
-            assert!(self.exports[&key].published);
-            let images: Vec<String> = (0..export.disks.len()).map(Export::image).collect();
-            assert!(self.exports[&key].images.keys().eq(&images), "{images:?}");
-            exports.remove(&key);
-        }
-        for cleanup in cluster.cleanups.values() {
-            if let Call::Node(node, NodeCall::ExportRemove { export }) = &cleanup.call {
-                exports.remove(&(node.clone(), *export));
-            }
-        }
-        assert!(exports.is_empty(), "nobody knows of exports {exports:?}");
-    }
-
-    fn check_images(&self, cluster: &Cluster) {
-        let mut found = self.images.clone();
-        for cleanup in cluster.cleanups.values() {
-            if let Call::Master(MasterCall::ImageDelete { image }) = &cleanup.call {
-                found.remove(&image.uuid);
-            } else if let Call::Node(_, NodeCall::ImageRemove { image }) = &cleanup.call {
-                found.remove(image);
-            }
-        }
-        assert_eq!(found, cluster.images.values().map(|image| image.uuid).collect(), "images");
-    }
-
-    fn check_disks(&self, cluster: &Cluster) {
-        let mut unknown: BTreeSet<_> = self.disks.keys().cloned().collect();
-        for instance in cluster.instances.values() {
-            for (snapshot, disk) in instance.snapshot_disks() {
-                assert!(unknown.remove(&self.at(&snapshot.node, disk.volume.name)), "{disk:?}");
-            }
-            for disk in &instance.disks {
-                let copies = disk.mirrors.iter().map(|copy| (copy.node.clone(), copy.volume.name));
-                for key in std::iter::once(self.at(&instance.primary, disk.volume.name)).chain(copies) {
-                    let size_mib = self.disks.get(&key).map(|file| file.size_mib);
-                    let is_lost = size_mib.is_none() && self.lost.contains(&key.1);
-                    assert!(
-                        size_mib == Some(disk.size_mib) || is_lost,
-                        "{} {key:?} {size_mib:?}",
-                        instance.name
-                    );
-                    unknown.remove(&key);
-                }
-            }
-        }
-        for cleanup in cluster.cleanups.values() {
-            if let Call::Node(node, NodeCall::DiskRemove { disk: VolumeRef { name: disk, .. } }) =
-                &cleanup.call
-            {
-                unknown.remove(&self.at(node, *disk));
-            }
-        }
-        assert!(unknown.is_empty(), "nobody knows of files {unknown:?}");
     }
 }

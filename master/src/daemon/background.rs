@@ -78,6 +78,7 @@ pub(crate) fn start(master: &Master) {
         Task::optional("scheduled-checks").run(upkeep::run_checks(term.clone())),
         Task::optional("scheduled-verify").run(verify::run_scheduled(term.clone())),
         Task::optional("removed-backups").run(upkeep::run_removed(term.clone())),
+        Task::optional("trash").run(upkeep::run_trash(term.clone())),
         Task::optional("event-hooks").run(event_hooks::run_queue(events.clone(), handle.clone())),
         Task::optional("problems").run(monitor::run_problems(term.clone())),
         Task::optional("guest-events").run(monitor::run_guest_events(term.clone())),

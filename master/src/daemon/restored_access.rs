@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use muster_core::{
-    access::{Register, Withdrawal},
+    access_register::{Register, Withdrawal},
     edit::Edit,
     model::Cluster,
 };

@@ -47,6 +47,8 @@ pub struct Request {
     /// See [`SubmitContext::copy_bandwidth`].
     pub copy_bandwidth: Option<std::num::NonZeroU32>,
     pub precondition: Precondition,
+    /// See [`SubmitContext::purges`].
+    pub purges: bool,
     /// An admin asks, or the master itself: there is room for some of them when the queue is full.
     pub is_by_admin: bool,
 }
@@ -70,6 +72,7 @@ impl Request {
             parent: None,
             will_wait: false,
             copy_bandwidth: None,
+            purges: false,
             precondition: Precondition::default(),
             is_by_admin: true,
         }
@@ -174,6 +177,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             awaits_admission: true,
             request_digest: request.request_digest,
             copy_bandwidth: request.copy_bandwidth,
+            purges: request.purges,
             precondition: request.precondition,
             caller: Some(request.caller.into()),
             is_confined: request.confined_to.is_some(),

@@ -111,6 +111,7 @@ impl Master {
             exports: Default::default(),
             clients: Default::default(),
             cleanups: Default::default(),
+            trash: Default::default(),
             images: Default::default(),
             roll: None,
             pools: Default::default(),

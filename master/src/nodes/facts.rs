@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use muster_core::{access::Register, hypervisor::HypervisorKind, model::Cluster};
+use muster_core::{access_register::Register, hypervisor::HypervisorKind, model::Cluster};
 use muster_host::{Level, tasks};
 use muster_proto::{convert::hooks::version_to_wire, v1};
 use tokio::time::{Instant, sleep, sleep_until, timeout};

@@ -49,6 +49,17 @@ impl NodeClient {
         self.ask_within(QUERY_LIMIT, list).await
     }
 
+    /// Has the node forget entries of the trash, and returns the others.
+    ///
+    /// # Errors
+    /// When the node is not reached or refuses.
+    pub async fn sync_trash(&self, forget: Vec<String>) -> Result<v1::SyncTrashResponse, CallError> {
+        let list = |link: Arc<Link>, context| async move {
+            link.node().sync_trash(v1::SyncTrashRequest { context, forget }).await
+        };
+        self.ask_within(QUERY_LIMIT, list).await
+    }
+
     /// Reads the manifest of an export in a directory.
     ///
     /// # Errors

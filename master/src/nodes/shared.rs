@@ -152,6 +152,7 @@ impl Shared {
             ConfigPart::Cleanup(_)
             | ConfigPart::Export(_)
             | ConfigPart::Image(_)
+            | ConfigPart::Trash(_)
             | ConfigPart::SecurityGroup(_)
             | ConfigPart::Group(_)
             | ConfigPart::Network(_)

@@ -26,7 +26,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::access::{ClientRequest, change_hooks, denied};
-use crate::leader::{backups::failed_reads::FailedRead, offsite, state::LeaderState};
+use super::failed_reads::FailedRead;
+use crate::leader::{offsite, state::LeaderState};
 
 /// The requests at a time, for all nodes.
 const REQUESTS_MAX: usize = 32;

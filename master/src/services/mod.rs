@@ -29,6 +29,7 @@ mod console;
 mod desired_state;
 mod directory;
 mod explain;
+mod failed_reads;
 mod firewall;
 mod groups;
 mod health;

@@ -64,6 +64,7 @@ impl OperationService for Operations {
             parent: submit.parent,
             will_wait: submit.will_wait,
             copy_bandwidth: submit.copy_bandwidth,
+            purges: submit.purges,
             precondition: submit.precondition,
             is_by_admin: call.is_admin(),
         };
@@ -85,10 +86,12 @@ impl OperationService for Operations {
         let (call, term) = (ClientRequest::of(&request)?, &self.0.term);
         let mut submit = convert::operation::submit(request.into_inner(), &call.host(&self.0.config.name))?;
         authorize(term, &call, &mut submit).await?;
-        let summary = admission::effects(term, &submit.op).map_err(|status| named(&submit.op, status))?;
+        let (summary, trash) = admission::effects(term, &submit.op, submit.purges)
+            .map_err(|status| named(&submit.op, status))?;
         Ok(Response::new(v1::PreviewResponse {
             kinds: summary.kinds.iter().map(ToString::to_string).collect(),
             effects: summary.lines,
+            trash,
         }))
     }
 }
@@ -105,6 +108,10 @@ async fn authorize(
     submit: &mut Submit,
 ) -> Result<Authorized, Status> {
     let authorized = submit.op.authorize(term.handle.view.cluster().as_deref(), &call.who).map_err(denied)?;
+    if submit.purges {
+        let cluster = term.handle.cluster()?;
+        submit.op.require_admin(&cluster, &call.who, "deleting without the trash").map_err(denied)?;
+    }
     if submit.priority.value() < 0 {
         call.who.require(Need::Cluster(ClientRole::Operator), "a higher priority").map_err(denied)?;
     }

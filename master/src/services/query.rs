@@ -184,6 +184,14 @@ impl QueryService for Queries {
         exports::list(&cluster, &nodes, &wanted).map(Response::new)
     }
 
+    async fn list_trash(
+        &self,
+        request: Request<v1::ListTrashRequest>,
+    ) -> Result<Response<v1::ListTrashResponse>, Status> {
+        let visible = ClientRequest::of(&request)?.cluster()?;
+        Ok(Response::new(v1::ListTrashResponse { entries: muster_proto::convert::trash::entries(&visible) }))
+    }
+
     async fn list_groups(
         &self,
         request: Request<v1::ListGroupsRequest>,

@@ -11,11 +11,12 @@ use muster_core::{
     hooks::HookPolicy,
     hypervisor::HypervisorKind,
     master_address::MasterAddress,
-    model::{CleanupId, Cluster, Defaults},
+    model::{CleanupId, Cluster, Defaults, TrashEntry},
     names::{ClusterName, NodeName},
     networks::Network,
     node_access::NodeAccess,
     offsite::{BackupHistory, Offsite},
+    shared_map::SharedMap,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use uuid::Uuid;
@@ -107,6 +108,9 @@ fn change(cluster: &Cluster, touched: &ConfigPart, changes: &mut BTreeMap<String
         ConfigPart::Cleanup(id) => {
             changes.insert(keys::cleanup(*id), cluster.cleanups.get(id).map(encode));
         }
+        ConfigPart::Trash(uuid) => {
+            drop(changes.insert(keys::trash(*uuid), cluster.trash.get(uuid).map(encode)))
+        }
         ConfigPart::Group(uuid) => {
             changes.insert(keys::group(*uuid), cluster.groups.get(uuid).map(encode));
         }
@@ -145,6 +149,7 @@ fn change_all(cluster: &Cluster, changes: &mut BTreeMap<String, Option<String>>)
     changes.extend(cluster.images.iter().map(|(name, image)| (keys::image(name), Some(encode(image)))));
     changes.extend(cluster.clients.iter().map(|(name, client)| (keys::client(name), Some(encode(client)))));
     changes.extend(cluster.cleanups.iter().map(|(id, cleanup)| (keys::cleanup(*id), Some(encode(cleanup)))));
+    changes.extend(cluster.trash.iter().map(|(uuid, entry)| (keys::trash(*uuid), Some(encode(entry)))));
     changes.extend(cluster.groups.iter().map(|(uuid, group)| (keys::group(*uuid), Some(encode(group)))));
     changes.extend(cluster.networks.iter().map(|(uuid, it)| (keys::network(*uuid), Some(encode(it)))));
     changes.extend(
@@ -251,6 +256,7 @@ pub fn cluster_from(records: &Records) -> Result<Option<Cluster>, ClusterRecordE
             (keys::client(&client.name), client.name.clone())
         })?,
         cleanups: cleanups(records)?,
+        trash: objects(records, keys::TRASH, |entry: &TrashEntry| (keys::trash(entry.uuid), entry.uuid))?,
         access: access(records)?,
         tags: optional(records, keys::CLUSTER_TAGS)?.unwrap_or_default(),
         transition: optional(records, keys::TRANSITION)?,
@@ -293,6 +299,7 @@ fn check_no_parts(records: &Records) -> Result<(), ClusterRecordError> {
         keys::CLIENT,
         keys::ACCESS,
         keys::CLEANUP,
+        keys::TRASH,
         keys::GROUP,
         keys::NETWORK,
         keys::SECURITY_GROUP,
@@ -343,8 +350,8 @@ fn objects<T: Serialize + DeserializeOwned, N: Ord, M: FromIterator<(N, T)>>(
 /// Cleanups don't hold their own number: it is in the key alone.
 fn cleanups(
     records: &Records,
-) -> Result<BTreeMap<CleanupId, muster_core::calls::Cleanup>, ClusterRecordError> {
-    let mut found = BTreeMap::new();
+) -> Result<SharedMap<CleanupId, muster_core::calls::Cleanup>, ClusterRecordError> {
+    let mut found = SharedMap::default();
     for (key, text) in with_prefix(records, keys::CLEANUP) {
         let id = CleanupId::try_from(key[keys::CLEANUP.len()..].to_owned());
         let id = id.map_err(|_| ClusterRecordError::WrongKey(key.clone()))?;

@@ -86,6 +86,7 @@ pub const GROUP: &str = "group/";
 /// What the keys of networks begin with.
 pub const NETWORK: &str = "network/";
 pub const SECURITY_GROUP: &str = "security_group/";
+pub const TRASH: &str = "trash/";
 /// The cluster's tags, where it has any.
 pub const CLUSTER_TAGS: &str = "cluster_tags";
 
@@ -95,6 +96,10 @@ pub fn group(uuid: Uuid) -> String {
 
 pub fn security_group(name: &SecurityGroupName) -> String {
     format!("{SECURITY_GROUP}{name}")
+}
+
+pub fn trash(uuid: Uuid) -> String {
+    format!("{TRASH}{uuid}")
 }
 
 pub fn network(uuid: Uuid) -> String {

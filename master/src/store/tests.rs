@@ -362,6 +362,7 @@ fn cluster() -> Cluster {
         attempts: 2,
         last_error: Some("busy".to_owned()),
         copy_of: Some(Uuid::from_u128(9)),
+        trash: Some(Uuid::from_u128(10)),
     };
     cluster.cleanups.insert(CleanupId { job: 3, index: 1 }, cleanup);
     cluster

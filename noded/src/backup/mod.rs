@@ -31,7 +31,8 @@ mod tests;
 mod view;
 
 pub(crate) use self::{
-    error::BackupError, inventory::empty_images, receiver::Receiver, snapshots::copy_for_export,
+    error::BackupError, inventory::empty_images, prune::has_generation, receiver::Receiver,
+    snapshots::copy_for_export,
 };
 pub use self::{external::read_backup_disk, offsite::download::unpack_segments};
 

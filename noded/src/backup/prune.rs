@@ -25,6 +25,11 @@ use crate::backup::BackupError;
 /// A function that is called before each change, and fails to interrupt the work.
 type Proceed<'a> = &'a dyn Fn() -> Result<()>;
 
+/// Whether a generation is published, and not pruned.
+pub(crate) fn has_generation(path: &Path, name: &GenerationName) -> Result<bool> {
+    Ok(path.exists() && Directory::own(path)?.generations(MANIFEST)?.contains(name))
+}
+
 /// Removes generations, and the directory with the last one.
 pub(super) fn prune(path: &Path, names: &[GenerationName], proceed: Proceed<'_>) -> Result<()> {
     if !path.try_exists().map_err(failed("inspect", path))? {

@@ -122,6 +122,7 @@ pub(crate) fn perform(
                 set: pools.clone(),
                 pool: pool.clone(),
                 list: false,
+                identify: None,
                 inspect: Vec::new(),
                 limit: Duration::MAX,
             };

@@ -9,6 +9,7 @@ use tonic::Status;
 
 use crate::{
     calls::uuid,
+    images::foreign_format,
     node::Node,
     storage::{PoolQuery, PoolSet},
 };
@@ -31,7 +32,14 @@ pub(super) async fn query(node: Arc<Node>, request: v1::QueryPoolRequest) -> Res
     let set = parse(request.context.as_ref(), Vec::from_iter(request.pool))?;
     let pool = set.pools.first().ok_or_else(|| Status::invalid_argument("the pool is missing"))?.name.clone();
     let inspect = request.inspect.into_iter().map(VolumeRef::try_from).collect::<Result<_, _>>()?;
-    let query = PoolQuery { set, pool, list: request.list, inspect, limit: QUERY_LIMIT };
+    let query = PoolQuery {
+        set,
+        pool,
+        list: request.list,
+        identify: Some(foreign_format),
+        inspect,
+        limit: QUERY_LIMIT,
+    };
     let report = node.disks.clone().query(query, move |volume| node.uses(volume)).await;
     Ok(report.unwrap_or_else(|error| v1::PoolReport {
         problem: Some(error_chain(&error)),

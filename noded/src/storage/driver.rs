@@ -118,7 +118,7 @@ impl Space {
             capacity_mib: total_mib,
             thin: true,
             full,
-            metadata_percent: None,
+            ..v1::PoolSpace::default()
         }
     }
 }

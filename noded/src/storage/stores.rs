@@ -46,6 +46,7 @@ pub struct DiskStores {
     shared: Option<Arc<FileDisks>>,
     run: PathBuf,
     provider_dirs: Vec<PathBuf>,
+    pub(super) trash_limit_percent: u8,
     known: Arc<Mutex<BTreeMap<Uuid, Volume>>>,
     /// The permits of the queries that may wait for each pool.
     pub(super) queries: Arc<Mutex<BTreeMap<PoolName, Arc<Semaphore>>>>,
@@ -79,6 +80,7 @@ impl DiskStores {
             shared,
             run,
             provider_dirs,
+            trash_limit_percent: 100,
             known,
             queries,
         })
@@ -90,6 +92,7 @@ impl DiskStores {
             shared: config.shared_storage_dir.as_deref().map(|dir| Arc::new(FileDisks::at(dir))),
             run: config.run_dir.join("volumes"),
             provider_dirs: config.extstorage_dirs.clone(),
+            trash_limit_percent: config.trash_limit_percent,
             ..DiskStores::new(&config.storage_dir)?
         };
         make_dir(&stores.run, RUN_MODE)?;

@@ -1,5 +1,5 @@
 //! The contract that every kind of pool fulfils, on the real storage: create, attach, write, grow, detach, remove, adopt,
-//! snapshot, roll back and clone. Each call is interrupted by a kill of the daemon at one tool after another, and then repeated.
+//! snapshot, roll back, clone and trash. Each call is interrupted by a kill of the daemon at one tool after another, and then repeated.
 #![expect(clippy::unwrap_used, reason = "the helpers are the test")]
 
 use std::{
@@ -12,7 +12,7 @@ use std::{
 };
 
 use muster_core::{
-    calls::{BackupCall, NodeCall, VolumeCall, VolumeCopy},
+    calls::{BackupCall, NodeCall, TrashCall, TrashData, VolumeCall, VolumeCopy},
     names::InstanceName,
     params::syntax,
     storage::{Pool, PoolKind, PoolName, PoolParams, VolumeId, VolumeInfo, VolumeRef},
@@ -63,12 +63,21 @@ impl Bench {
             fs::canonicalize(storage_lab::DIR).unwrap().display(),
             program.path("noded.toml").display()
         ));
+        // The test's own file system may be nearly full.
+        sh(&format!("echo 'trash_limit_percent = 100' >>{}", program.path("noded.toml").display()));
         program.begin().await;
         let params = PoolParams::from_pairs(syntax::pairs(subject.params).unwrap()).unwrap();
         let pool =
             Pool::new(PoolName::parse("tested").unwrap(), PoolKind::parse(subject.kind).unwrap(), params)
                 .unwrap();
         Bench { program, pool, calls: 0 }
+    }
+
+    async fn restart_with_trash_limit(&mut self, percent: u8) {
+        self.program.kill();
+        let config = self.program.path("noded.toml");
+        sh(&format!("sed -i '/^trash_limit_percent/s/=.*/= {percent}/' {}", config.display()));
+        self.program.begin().await;
     }
 
     fn volume(&self, adopted: Option<&str>) -> VolumeRef {
@@ -318,6 +327,57 @@ async fn clone(bench: &mut Bench, subject: &Subject<'_>) {
     bench.call(&NodeCall::DiskRemove { disk: first }).await.unwrap();
 }
 
+/// A volume in the trash keeps its content across a restart, and the node deletes it by itself when its space is needed.
+async fn trash(bench: &mut Bench, subject: &Subject<'_>) {
+    let ([volume, next], entry) = ([(); 2].map(|()| bench.volume(None)), Uuid::new_v4());
+    let data = TrashData {
+        entry,
+        project: entry,
+        volumes: vec![volume.clone()],
+        exports: vec![],
+        generations: vec![],
+    };
+    let keep = NodeCall::Trash(TrashCall::Keep { data: data.clone() });
+    let reclaim = NodeCall::Trash(TrashCall::Reclaim { data });
+    bench.call(&create(&volume)).await.unwrap();
+    exchange(bench, &volume, 1).await;
+    bench.call(&attach(&volume)).await.unwrap();
+    bench.kill_at(&keep, 1).await;
+    for call in [&keep, &reclaim, &reclaim] {
+        bench.call(call).await.unwrap();
+    }
+    assert!(exchange(bench, &volume, 2).await.iter().all(|byte| *byte == 1), "the trash has changed it");
+    bench.call(&keep).await.unwrap();
+    if !bench.pool.kind.reports_space {
+        return drop(bench.call(&NodeCall::DiskRemove { disk: volume }).await.unwrap());
+    }
+    if subject.params == "vg=muster" {
+        sh("lvcreate -y -Zn -l 100%FREE -n filler muster");
+        bench.call(&create(&next)).await.unwrap();
+        assert!(exchange(bench, &next, 3).await.iter().all(|byte| *byte == 0), "the trash shows");
+        bench.call(&NodeCall::DiskRemove { disk: next }).await.unwrap();
+        sh("lvremove -y muster/filler");
+    } else if subject.kind == "rbd" {
+        // The lab has no manager, and so no figures. An OSD raises each ratio to the one before it.
+        sh("for level in nearfull backfillfull full; do ceph osd set-$level-ratio 0.00001; done");
+    } else {
+        bench.restart_with_trash_limit(0).await;
+    }
+    await_empty(subject).await;
+    assert!(bench.call(&reclaim).await.unwrap_err().contains("needed the space"));
+}
+
+/// Ceph frees the objects of a deleted snapshot in the background.
+async fn await_empty(subject: &Subject<'_>) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while let left = sh(subject.list)
+        && !left.is_empty()
+    {
+        assert!(Instant::now() < deadline, "left in the pool: {left}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
 async fn contract(subject: Subject<'_>) {
     let mut bench = Bench::new(&subject).await;
     life_cycle(&mut bench).await;
@@ -327,14 +387,8 @@ async fn contract(subject: Subject<'_>) {
     sh(subject.create_old);
     assert_ne!(sh(subject.list), "");
     adoption(&mut bench).await;
-    // Ceph frees the objects of a deleted snapshot in the background.
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while let left = sh(subject.list)
-        && !left.is_empty()
-    {
-        assert!(Instant::now() < deadline, "left in the pool: {left}");
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    trash(&mut bench, &subject).await;
+    await_empty(&subject).await;
     let runtime = sh(&format!("ls {}", bench.program.path("run_dir/volumes").display()));
     assert!(
         [".json", ".raw", ".guest", ".host"].iter().all(|end| !runtime.contains(end)),

@@ -85,6 +85,7 @@ variants! {
     Volume(call) => call.into(), wire => NodeCall::Volume(wire.try_into()?);
     Backup(call) => call.into(), wire => NodeCall::Backup(wire.try_into()?);
     Ganeti(call) => call.into(), wire => NodeCall::Ganeti(wire.try_into()?);
+    Trash(call) => call.into(), wire => NodeCall::Trash(wire.try_into()?);
 }
 
 impl From<CopyEndpoint> for v1::ImageRef {
@@ -285,7 +286,7 @@ mod tests {
                 Call::Master(_) => {}
             }
         }
-        assert_eq!(kinds.len(), 28, "the examples hold every kind: {kinds:?}");
+        assert_eq!(kinds.len(), 29, "the examples hold every kind: {kinds:?}");
     }
 
     #[test]

@@ -37,6 +37,7 @@ pub mod releases;
 pub mod repeat_key;
 pub mod standby;
 mod storage;
+pub mod trash;
 
 pub use fields::WireError;
 pub use guest::{decode_spec, encode_spec};

@@ -45,6 +45,7 @@ pub struct Submit {
     /// In MiB/s.
     pub copy_bandwidth: Option<std::num::NonZeroU32>,
     pub precondition: Precondition,
+    pub purges: bool,
 }
 
 /// Reads a submission; `local` is the node whose master daemon reads it.
@@ -80,6 +81,7 @@ pub fn submit(wire: v1::SubmitRequest, local: &NodeName) -> Result<Submit, WireE
         })?,
         parent: Some(wire.parent_job).filter(|parent| *parent != 0),
         will_wait: wire.will_wait,
+        purges: wire.purge,
         copy_bandwidth: wire.copy_bandwidth.try_into().ok(),
     })
 }
@@ -250,6 +252,7 @@ operations! {
     TokenAdd { user, name, secret_sha256, lifetime_ms, role, project }
     TokenRemove { user, name }
     TokenResume { user, name }
+    TrashPurge { entry }
     UserAdd { name, password_hash, groups, project, second_factor }
     UserModify { name, password_hash, add_groups, remove_groups, disabled, second_factor, reset_second_factor }
     UserRemove { name };
@@ -257,7 +260,7 @@ operations! {
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
         BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile,
         InstanceApply, InstanceRestore, NetworkApply, SiteRestore, BackupUpload, InstanceWhileStopped, SecurityGroupApply,
-        BackupDrill, BackupPromote, StandbyUpdate
+        BackupDrill, BackupPromote, StandbyUpdate, TrashRestore, TrashRevert
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::layout::Layout;
 use crate::process::program;
 
 /// The operator's program and the names it is called by.
-const GNT_NAMES: [&str; 18] = [
+const GNT_NAMES: [&str; 19] = [
     "gnt",
     "gnt-cluster",
     "gnt-node",
@@ -28,6 +28,7 @@ const GNT_NAMES: [&str; 18] = [
     "gnt-user",
     "gnt-grant",
     "gnt-token",
+    "gnt-trash",
 ];
 const OTHER_PROGRAMS: [&str; 5] =
     ["muster-devcluster", "muster-masterd", "muster-noded", "muster-hooksrv", "muster-web"];

@@ -159,6 +159,10 @@ fn config(layout: &Layout, record: &Record, daemon: Daemon, wanted: UpOptions<'_
         table.insert("hooks_source".to_owned(), source.into());
         table.insert("allocator_dir".to_owned(), layout.allocator_dir().display().to_string().into());
     }
+    if matches!(daemon, Daemon::Node(_)) {
+        // Its pools lie on a file system that other things fill.
+        table.insert("trash_limit_percent".to_owned(), 97.into());
+    }
     if matches!(daemon, Daemon::Node(_)) && !wanted.ganeti_os {
         table.insert("os_search_path".to_owned(), toml::Value::Array(Vec::new()));
     }

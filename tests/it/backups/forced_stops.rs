@@ -27,7 +27,7 @@ pub(crate) fn ignore_power_button(cluster: &Cluster, instance: &str) {
 /// Returns the consistency of web1's last backup, which its manifest must confirm.
 #[track_caller]
 fn last_backup(cluster: &Cluster) -> String {
-    let listed = list(cluster, "backup list", "instance,consistency,path,prefix");
+    let listed = list(cluster, "backup list", "export,consistency,path,prefix");
     let row = listed.split(' ').rfind(|row| row.starts_with("web1:")).unwrap();
     let [_, consistency, path, prefix] = row.split(':').collect::<Vec<_>>()[..] else { panic!("{row}") };
     let is_manifest = |name: &str| name.ends_with(".json") && (prefix.len() < 2 || name.starts_with(prefix));
@@ -51,7 +51,7 @@ fn an_export_forces_a_guest_off_only_on_request() {
         for _ in 0..2 {
             export("--shutdown-timeout 1").exits(1).says(&["did not shut down within 1 s", "--force-stop"]);
         }
-        assert_eq!(list(&cluster, "backup list", "instance"), "");
+        assert_eq!(list(&cluster, "backup list", "export"), "");
         assert_eq!(cluster.instance("web1").status, "running");
 
         export("--shutdown-timeout 1 --force-stop").exits(0).says(&[FORCED]);

@@ -36,6 +36,7 @@ fn plain_exports_and_generations_leave_each_other_alone() {
     cluster.ok("backup remove web1");
     cluster.gnt("backup remove web1").exits(1).says(&["--generation N or --all"]);
     cluster.ok("backup remove --all web1");
+    crate::trash::empty(&cluster);
     assert_eq!(fs::read_dir(cluster.node_dir(2).join("export")).unwrap().count(), 0);
 }
 

@@ -71,14 +71,14 @@ fn only_the_newest_backup_under_the_same_name_passes_the_others_on() {
         written
     });
     cluster.ok("instance remove -f web1");
-    for (generation, name) in [(1, "look"), (3, "copy"), (2, "web1")] {
+    for (generation, name) in [(1, "look"), (3, "twin"), (2, "web1")] {
         let source = format!("--src-node node2 --src-dir web1 --generation {generation}");
         cluster.ok(&format!("backup import -t file -n node1 {source} --no-start {name}"));
         for _ in 0..2 {
             cluster.ok(&format!("backup export -n node2 --incremental --keep 1 {name}"));
         }
     }
-    assert_eq!(backups(&cluster), "copy:2:copy look:2:look web1:1:- web1:2:- web1:3:- web1:5:web1");
+    assert_eq!(backups(&cluster), "look:2:look twin:2:twin web1:1:- web1:2:- web1:3:- web1:5:web1");
     assert!([1, 2, 3].map(|number| restored(&cluster, 2, number)) == contents);
 }
 

@@ -103,6 +103,7 @@ async fn every_call(channel: &Channel, context: &v1::CallContext) -> Vec<(&'stat
         v1::InspectFirmwareRequest { context: context.clone(), ..Default::default() }
     );
     ask!("NodeService/ListLabels", v1::ListLabelsRequest { context: context.clone() });
+    ask!("NodeService/SyncTrash", v1::SyncTrashRequest { context: context.clone(), forget: Vec::new() });
     ask!("NodeService/QueryPool", v1::QueryPoolRequest { context: context.clone(), ..Default::default() });
     ask!("NodeService/ListOses", v1::ListOsesRequest { context: context.clone() });
     let delete = v1::DeleteImageRequest { context: context.clone(), uuid: DISK.to_owned() };

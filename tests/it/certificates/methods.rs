@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 150] = [
+const TABLE: [(&str, Callers); 152] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -82,6 +82,7 @@ const TABLE: [(&str, Callers); 150] = [
     ("/muster.v1.QueryService/ListTags", READERS),
     ("/muster.v1.QueryService/ListInstances", READERS),
     ("/muster.v1.QueryService/ListExports", READERS),
+    ("/muster.v1.QueryService/ListTrash", READERS),
     ("/muster.v1.QueryService/ListNodeHooks", READERS),
     ("/muster.v1.QueryService/Explain", READERS),
     ("/muster.v1.QueryService/Verify", READERS),
@@ -158,6 +159,7 @@ const TABLE: [(&str, Callers); 150] = [
     ("/muster.v1.NodeService/CheckRestart", MASTERS),
     ("/muster.v1.NodeService/InspectFirmware", MASTERS),
     ("/muster.v1.NodeService/ListLabels", MASTERS),
+    ("/muster.v1.NodeService/SyncTrash", MASTERS),
     ("/muster.v1.NodeService/QueryPool", MASTERS),
     ("/muster.v1.NodeService/ReadGaneti", MASTERS),
     ("/muster.v1.NodeService/ReadManifest", MASTERS),

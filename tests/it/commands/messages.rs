@@ -196,7 +196,9 @@ fn what_stays_on_a_silent_node_is_said() {
     cluster
         .ok("instance remove -f web1")
         .says(&["warning: could not remove disk sda of web1 on node3: ", again]);
-    cluster.ok("backup remove web1").says(&["warning: could not remove export of web1 on node3: ", again]);
+    cluster
+        .ok("backup remove --purge web1")
+        .says(&["warning: could not remove export of web1 on node3: ", again]);
     cluster.gnt("cluster verify").exits(1).says(&["ECLEANUP: remove disk sda of web1 on node3 (job "]);
     let leave = [
         "warning: could not clear the cluster membership of node3: ",

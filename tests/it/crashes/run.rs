@@ -80,6 +80,8 @@ pub(super) fn crash_run(seed: u64, mut plan: Kills) {
         plan.count *= LONG;
     }
     let cluster = Cluster::with(&["--nodes", &NODES.to_string(), "--masters", &plan.candidates.to_string()]);
+    // The model of the disks has no trash. The soak test restores from it among faults.
+    cluster.ok("cluster modify --upkeep trash_period=none");
     witness::install(&cluster, NODES, seed);
     let (before, made) = (configuration(&cluster), cluster.jobs());
     let begun = Instant::now();

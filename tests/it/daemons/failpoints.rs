@@ -39,7 +39,7 @@ fn workload(round: usize) -> Vec<Vec<String>> {
         vec![format!("instance start {name}")],
         // Fails at its last step, so that all before is undone.
         vec![format!("instance add -t file -n node3 -s 8M -o none broken{round}")],
-        vec![format!("instance remove -f {name}")],
+        vec![format!("instance remove -f --purge {name}")],
         vec![format!("instance add -t file -s 8M -m 64 -o none --no-start placed{round}")],
     ]
 }

@@ -105,8 +105,8 @@ fn blocks_are_shared(cluster: &Cluster, template: &str, shares: &str, leftovers:
         sh(&format!("id={}; {shares}", cluster.instance(instance).disks[0].volume));
     }
     guest_io(cluster, ["write -P 1 0 1M".to_owned()]);
-    cluster.ok("instance remove -f first");
-    cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+    cluster.ok("instance remove --purge -f first");
+    cluster.ok("instance remove --purge -f --shutdown-timeout 0 web1");
     cluster.ok("os remove --force data");
     cluster.ok("instance modify -t file clone");
     assert_copy(&disk(cluster, "clone"), &expected);

@@ -27,7 +27,7 @@ impl Site {
     /// Installs the first part as an image, and writes the others.
     fn new() -> Self {
         let cluster = guests::cluster(3);
-        cluster.ok("cluster modify --ipolicy-disk-ratio 100000");
+        cluster.ok("cluster modify --ipolicy-disk-ratio 100000 --upkeep trash_period=none");
         let expected = cluster.dir().join("expected");
         fill(&expected, 0..50);
         cluster.ok(&format!("os add data {}", expected.display()));

@@ -34,7 +34,7 @@ mod long {
             return;
         }
         let cluster = Cluster::with(&["--nodes", "2", "--hypervisor", "qemu"]);
-        cluster.ok("cluster modify --accel tcg --ipolicy-disk-ratio 1000");
+        cluster.ok("cluster modify --accel tcg --ipolicy-disk-ratio 1000 --upkeep trash_period=none");
         cluster.ok("storage add thin lvm vg=muster thinpool=pool devices=/dev/ubda");
         let expected = cluster.dir().join("expected");
         [0..2, 14..16].into_iter().for_each(|part| fill(&expected, part));

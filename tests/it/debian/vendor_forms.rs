@@ -60,7 +60,7 @@ mod long {
                     .node_dir(1)
                     .join(format!("storage/{}.raw", cluster.instance("web1").disks[0].uuid));
                 shell(directory, &format!("cmp disk.raw {} && rm {}", disk.display(), file.display()));
-                slowly(&cluster, "instance remove -f web1");
+                slowly(&cluster, "instance remove -f --purge web1");
                 slowly(&cluster, "os remove debian13");
             }
         });

@@ -62,7 +62,7 @@ fn a_burnin_passes_measures_each_node_and_touches_no_other_instance() {
         (before, guest)
     );
     for name in ["burnin-mine", "tagged"] {
-        cluster.ok(&format!("instance remove -f --shutdown-timeout 0 {name}"));
+        cluster.ok(&format!("instance remove -f --purge --shutdown-timeout 0 {name}"));
     }
     assert_nothing_is_left(&cluster, 3);
 }

@@ -63,6 +63,7 @@ fn an_instance_changes_nodes_without_a_copy() {
     assert_eq!(shared(&cluster).len(), 4);
     cluster.ok("instance remove -f web1");
     cluster.ok("instance remove -f web2");
+    crate::trash::empty(&cluster);
     wait_for("the disks are gone", || shared(&cluster).is_empty());
     cluster.ok("cluster verify");
 }

@@ -85,7 +85,7 @@ fn plug_unplug_and_grow(cluster: &Cluster) {
     hotplug(cluster, "--disk add:size=4M --disk add:size=4M --disk add:size=20M,name=large");
     (2..5).for_each(|index| label(cluster, index));
     let removed = [1, 2].map(|index| volume(cluster, index));
-    hotplug(cluster, "--hotplug --disk 2:remove --disk 1:remove");
+    hotplug(cluster, "--hotplug --purge --disk 2:remove --disk 1:remove");
     assert!(removed.iter().all(|file| !file.exists()));
     // The second one may meet the resynchronization after the first.
     for _ in 0..2 {

@@ -27,9 +27,10 @@ fn disks_and_replicas_get_the_content_and_stay_sparse() {
 
     cluster.ok(&format!("{add} -s 8M -o packed web1"));
     assert_eq!(counts(), [2, 1, 0]);
-    let disk = first_disk(&cluster, 2, "web1");
     let replica = volume(&cluster, 3, &cluster.instance("web1").disks[0].mirrors[0].uuid);
-    for image in ["raw", "packed"] {
+    // A purge overwrites the volume in place.
+    for image in ["raw", "packed --purge"] {
+        let disk = first_disk(&cluster, 2, "web1");
         assert_holds_content(&disk, 8);
         assert_holds_content(&replica, 8);
         for offset in [1 << 20, 7 << 20] {
@@ -37,7 +38,7 @@ fn disks_and_replicas_get_the_content_and_stay_sparse() {
         }
         cluster.ok(&format!("instance reinstall -f -o {image} web1"));
     }
-    assert_holds_content(&disk, 8);
+    assert_holds_content(&first_disk(&cluster, 2, "web1"), 8);
     assert_eq!(counts(), [2, 2, 0]);
 }
 

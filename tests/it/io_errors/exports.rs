@@ -96,8 +96,8 @@ impl<'a> Exporter<'a> {
 
     #[track_caller]
     fn assert_exported(&self, word: &str, at_mib: u64) {
-        let export = fs::read_dir(self.cluster.node_dir(1).join("export")).unwrap().next().unwrap().unwrap();
-        assert_holds(&export.path().join("sda.raw"), word, at_mib);
+        let export = self.cluster.exports().remove(0);
+        assert_holds(&std::path::Path::new(&export.path).join("sda.raw"), word, at_mib);
     }
 }
 

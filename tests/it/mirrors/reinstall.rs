@@ -24,7 +24,7 @@ fn the_primary_records_only_the_replicas_that_were_copied_as_in_sync() {
     for (disk, expected) in [(0, [false, true]), (1, [false, false])] {
         let (replica, away) = (pairs(&cluster, "web1").remove(disk).1, cluster.dir().join("away"));
         fs::rename(&replica, &away).unwrap();
-        cluster.ok("instance reinstall -f web1").says(&["the replica of web1 on node2 is stale"]);
+        cluster.ok("instance reinstall -f --purge web1").says(&["the replica of web1 on node2 is stale"]);
         fs::rename(&away, &replica).unwrap();
         assert_eq!([0, 1].map(is_clean), expected);
     }

@@ -205,8 +205,8 @@ mod labs {
         );
         wrapper(&bin, "qemu-system-x86_64", &line);
         restart_node(&cluster, 2, &prefer(&bin));
-        for (policy, kept_mib) in [("none", 2), ("recover", 8)] {
-            cluster.ok(&format!("instance add -t mirror -n node2:node3 -s 8M -m 32M --no-nics -o none -B on_failure={policy} web1"));
+        for (guard, kept_mib) in [(false, 2), (true, 8)] {
+            cluster.ok(&format!("instance add -t mirror -n node2:node3 -s 8M -m 32M --no-nics -o none -B write_guard={guard} web1"));
             in_sync(&cluster, "web1");
             let monitor = monitor(&cluster, 2, "web1");
             let device = qmp(&monitor, "query-block", json!({})).unwrap()[0]["qdev"].take();
@@ -214,7 +214,7 @@ mod labs {
                 let line = format!("qemu-io -d {} \"{request}\"", device.as_str().unwrap());
                 qmp(&monitor, "human-monitor-command", json!({ "command-line": line }));
             }
-            assert_eq!(used_kib(&cluster).map(|kib| kib / 1024), [kept_mib; 2], "on_failure={policy}");
+            assert_eq!(used_kib(&cluster).map(|kib| kib / 1024), [kept_mib; 2], "write_guard={guard}");
             copies_are_identical(&cluster, "web1");
             cluster.ok("instance remove -f --shutdown-timeout 0 web1");
         }

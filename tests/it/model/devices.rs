@@ -70,7 +70,7 @@ fn sixteen_mirrored_disks_and_eight_nics_fail_over_and_are_the_limit() {
     for (new, old) in after.disks.iter().zip(&before.disks) {
         assert_eq!((&new.id, &new.slot, &new.serial), (&old.id, &old.slot, &old.serial));
     }
-    cluster.ok("instance remove -f big");
+    cluster.ok("instance remove --purge -f big");
     assert_eq!([1, 2, 3].map(|node| volumes(&cluster, node)), [0; 3]);
 }
 
@@ -88,7 +88,7 @@ fn changes_apply_in_order_and_without_hotplug_a_running_guest_keeps_its_disks() 
     // The guest has no device for `logs` yet, but it has one for `sda`.
     cluster.gnt("instance modify --no-hotplug --disk logs:remove --disk sda:remove web1").exits(1);
     assert_eq!((cluster.instance("web1").disks.len(), volumes(&cluster, 1)), (3, 3));
-    cluster.ok("instance modify --disk logs:remove --disk add:size=1M --disk remove web1");
+    cluster.ok("instance modify --purge --disk logs:remove --disk add:size=1M --disk remove web1");
     assert_eq!((volumes(&cluster, 1), volumes(&cluster, 2)), (2, 2));
     cluster.ok("instance reboot -t full web1");
     cluster.gnt("instance modify --no-hotplug --disk data:remove web1").exits(1);
@@ -96,7 +96,7 @@ fn changes_apply_in_order_and_without_hotplug_a_running_guest_keeps_its_disks() 
     cluster.ok("instance shutdown web1");
     let data = cluster.instance("web1").disks[1].id.clone();
     cluster.ok(&format!("instance grow-disk --absolute web1 {data} 5M"));
-    cluster.ok("instance modify --disk sda:remove --net front:remove web1");
+    cluster.ok("instance modify --purge --disk sda:remove --net front:remove web1");
     assert_eq!(
         (disks(&cluster, "web1"), nics(&cluster, "web1")),
         (vec!["data@port:4=5".into()], vec!["back=10.0.0.1".into()])

@@ -33,7 +33,7 @@ fn a_restore_keeps_the_identity_and_the_old_disks_until_it_has_succeeded() {
     assert!(disks(&cluster, "web1") == later);
     cluster.faults(2, "");
 
-    cluster.ok("backup restore -f web1").says(&["is not in the backup", "nic_type=paravirtual"]);
+    cluster.ok("backup restore -f --purge web1").says(&["is not in the backup", "nic_type=paravirtual"]);
     assert!(disks(&cluster, "web1") == [&saved[..], &later[1..]].concat());
     assert_eq!((identity(), old_files[0].exists()), (before, false));
     for ((_, replica), saved) in guests::pairs(&cluster, "web1").iter().zip(&saved) {

@@ -157,8 +157,8 @@ mod long {
                 vault.safe.path().display()
             ));
             let (new, said) = come_back(&vault, hosts);
-            said.says(&["image setup is lost", "image base is lost", "snapshots are lost", "disk 1 is lost"]);
-            said.says(&["disk 1 was lost, and came back empty", "gnt-instance start web1"]);
+            said.says(&["image setup is lost", "image base is lost", "snapshots are lost", "disk 1 is lost"])
+                .says(&["disk 1 was lost, and came back empty", "gnt-instance start web1"]);
             new.gnt("backup restore-site --start -f vault").exits(1).says(&["--allow-empty-disks"]);
             assert_eq!(
                 list(&new, "instance list", "name,status"),

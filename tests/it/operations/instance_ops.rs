@@ -69,9 +69,10 @@ fn exports_are_removed(cluster: &Cluster) {
     let command = refused.stderr.lines().find_map(|line| line.split_once("gnt-backup ")).unwrap().1;
     assert_eq!(command, "remove -n node4 web1");
     cluster.ok(&format!("backup {command}"));
+    crate::trash::empty(cluster);
     let left = |node| std::fs::read_dir(cluster.node_dir(node).join("export")).unwrap().count();
     assert_eq!((left(3), left(4)), (1, 0));
-    cluster.ok("backup remove web1");
+    cluster.ok("backup remove --purge web1");
     assert_eq!((left(3), cluster.exports().len()), (0, 0));
 
     cluster.ok("backup export -n node4 web1");
@@ -187,6 +188,7 @@ fn t11_op_instance_remove() {
     case.denied_on_each_node(&cluster);
     case.allowed(&cluster);
     assert_eq!(cluster.instances().len(), 0);
+    crate::trash::empty(&cluster);
     let disks: Vec<_> = cluster.files().into_keys().filter(|path| path.contains("storage")).collect();
     assert_eq!(disks, Vec::<String>::new(), "disks go with their instance");
 }

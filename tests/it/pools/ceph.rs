@@ -72,7 +72,7 @@ mod labs {
             "{holders}"
         );
         has_every_record(&cluster, 1);
-        cluster.ok("instance remove -f web1");
+        cluster.ok("instance remove --purge -f web1");
         assert_eq!(sh("rbd ls muster"), "");
     }
 
@@ -158,6 +158,7 @@ mod long {
         }
         cluster.ok("cluster verify");
         cluster.ok("instance remove -f web1");
+        crate::trash::empty(&cluster);
         assert_eq!(sh("rbd ls muster/site; rbd trash ls --all muster/site"), "");
     }
 
@@ -174,7 +175,7 @@ mod long {
         sh("for level in nearfull backfillfull full; do ceph osd set-$level-ratio 0.00001; done");
         wait_for("verify reports it", || cluster.gnt("cluster verify").stdout.contains("marked it as full"));
         cluster.gnt("instance add -t rbd -n node1 -s 16M -m 32M -o none web2").exits(1).says(&["pool ceph"]);
-        cluster.ok("instance remove -f web1").does_not_say("warning");
+        cluster.ok("instance remove --purge -f web1").does_not_say("warning");
         assert_eq!(sh("rbd ls muster; rados -p muster ls | grep muster_clients || true"), "");
     }
 
@@ -268,7 +269,7 @@ mod long {
             ceph config set osd osd_debug_inject_dispatch_delay_probability 1");
         cluster.ok("storage modify ceph timeout=10");
         let begun = Instant::now();
-        cluster.ok("instance remove -f large1").does_not_say("timed out");
+        cluster.ok("instance remove --purge -f large1").does_not_say("timed out");
         assert!(begun.elapsed() > Duration::from_secs(10), "the delay had no effect");
         assert_eq!(sh("rbd ls muster"), "");
     }

@@ -41,7 +41,7 @@ fn pools_are_added_used_and_removed() {
     cluster.gnt("storage remove fast").exits(1).says(&["web1 and 1 more"]);
     cluster.gnt("storage remove file").exits(1).says(&["built in"]);
     for name in ["web1", "web2"] {
-        cluster.ok(&format!("instance remove -f {name}"));
+        cluster.ok(&format!("instance remove --purge -f {name}"));
     }
     cluster.ok("storage remove fast");
     assert_eq!(files(&dir), 0);

@@ -1,4 +1,4 @@
-//! Instances on real LVM. The lab's kernel is slow, so one test does everything, and its guests boot no system.
+//! Instances on real LVM. The lab's kernel is slow, so each test does much, and its guests boot no system.
 
 use std::{
     io::{BufRead, BufReader, Write},
@@ -7,8 +7,12 @@ use std::{
 
 use super::{activate, field};
 use crate::{
-    harness::{cluster::Cluster, guests::in_sync},
+    harness::{
+        cluster::{Cluster, wait_for},
+        guests::in_sync,
+    },
     storage_lab::{enter, sh},
+    trash::{entries, use_default_limit},
 };
 
 /// Writes through a guest's disk device, and so through its mirror.
@@ -49,7 +53,7 @@ fn mirror(cluster: &Cluster) {
     cluster
         .ok("node volumes --separator=: node2")
         .says(&[&format!("node2:/dev/ubda:muster:{}:12:web1", disk.volume)]);
-    cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+    cluster.ok("instance remove -f --purge --shutdown-timeout 0 web1");
 }
 
 /// Checks that udev reads a label on a guest's volume only without the package's rule.
@@ -61,7 +65,7 @@ fn labels(cluster: &Cluster) {
     let rule = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/udev/58-muster-volumes.rules");
     let found = sh(&format!("install -Dt /run/udev/rules.d {rule}; udevadm control --reload; {probe}"));
     assert!(!found.contains("by-label") && !found.contains("ID_FS_"), "{found}");
-    cluster.ok("instance remove -f web1");
+    cluster.ok("instance remove -f --purge web1");
 }
 
 /// Configures LVM to put its errors into its reports, as that of Debian 13 does by default.
@@ -90,7 +94,7 @@ fn ownership_and_space(cluster: &Cluster) {
         .exits(1)
         .says(&["belong to no instance: orphan", "would show old data"])
         .does_not_say("foreign");
-    cluster.ok("instance remove -f web1").says(&["lacks the tag"]);
+    cluster.ok("instance remove -f --purge web1").says(&["lacks the tag"]);
     assert_eq!(sh("lvs --noheadings -o lv_name | xargs"), "foreign old orphan pool");
 }
 
@@ -113,5 +117,32 @@ mod labs {
         labels(&cluster);
         mirror(&cluster);
         ownership_and_space(&cluster);
+    }
+
+    #[test]
+    fn a_guest_keeps_writing_while_the_trash_gives_way_in_a_full_thin_pool() {
+        if enter("lvm").is_none() {
+            return;
+        }
+        let cluster = Cluster::with(&["--nodes", "1", "--hypervisor", "qemu"]);
+        use_default_limit(&cluster, 1);
+        cluster.ok("cluster modify --accel tcg");
+        cluster.ok("storage add thin lvm vg=muster thinpool=pool");
+        let add = |size| {
+            format!(
+                "instance add -t plain -n node1 --disk 0:size={size},pool=thin -m 32M --no-nics -o none web1"
+            )
+        };
+        cluster.ok(&add("36M"));
+        write(&cluster, 1, "-P 1 0 36M");
+        cluster.ok("instance remove -f --shutdown-timeout 0 web1");
+        cluster.ok(&add("48M"));
+        assert_eq!(entries(&cluster), ["web1:instance"]);
+        // The pool has 64 MiB, so it is full before the node can notice.
+        write(&cluster, 1, "-P 2 0 48M");
+        let volume = cluster.instance("web1").disks.remove(0).volume;
+        sh(&format!("qemu-io -rU -f raw -c 'read -P 2 0 48M' /dev/muster/{volume}"));
+        wait_for("the trash is empty", || entries(&cluster).is_empty());
+        assert_eq!(field(&cluster, "status"), "running");
     }
 }

@@ -40,7 +40,7 @@ impl Lab {
             1,
             "gnt-cluster modify -H migration_bandwidth=0
             for name in $(gnt-instance list --no-headers -o name); do
-                gnt-instance remove -f --shutdown-timeout 0 $name
+                gnt-instance remove -f --purge --shutdown-timeout 0 $name
             done",
         );
         Some(lab)

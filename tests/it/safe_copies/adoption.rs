@@ -117,10 +117,17 @@ fn a_pending_deletion_waits_until_its_instance_is_confirmed() {
 fn an_instance_that_was_removed_since_can_be_removed_again() {
     let cluster = Cluster::up(2);
     add(&cluster, "-t file -n node2 web1");
+    add(&cluster, "-t file -n node2 --no-start kept");
     back_up(&cluster);
-    cluster.ok("instance remove -f web1");
+    cluster.ok("instance remove -f --purge web1");
+    cluster.ok("instance remove -f kept");
     restore(&cluster, || ());
     all_answer(&cluster);
+    // Its disk was still in the trash, and the node must no longer free it.
+    wait_for("the node forgets the entry", || {
+        cluster.node_dir(2).join("state/node/trash").read_dir().unwrap().count() == 0
+    });
+    cluster.ok("instance start kept");
     cluster.gnt("cluster reconcile --adopt").exits(1).says(&["web1: missing", "recreate-disks web1"]);
     cluster.ok("instance remove -f web1");
     cluster.ok("cluster reconcile");

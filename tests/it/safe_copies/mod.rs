@@ -56,7 +56,7 @@ fn kill_qemu(cluster: &Cluster, node: u32) {
     }
 }
 
-fn power_off(cluster: &Cluster, node: u32) {
+pub(crate) fn power_off(cluster: &Cluster, node: u32) {
     cluster.devcluster(&["kill", &format!("node{node}")]).exits(0);
     kill_qemu(cluster, node);
 }

@@ -39,7 +39,8 @@ fn two_written_copies_are_kept_until_the_admin_chooses() {
     cluster.ok("cluster reconcile --adopt --keep node3 web1");
     cluster.ok("instance start web1");
     cluster.ok("instance sync-mirrors --wait web1");
-    assert_eq!((byte(&old), byte(&new)), (2, 2));
+    assert_eq!((byte(&old), byte(&new), byte(&pairs(&cluster, "web1")[0].1)), (1, 2, 2));
+    assert_eq!(crate::trash::entries(&cluster), ["web1:writes"]);
     cluster.ok("cluster reconcile");
 }
 
@@ -62,7 +63,7 @@ fn a_resync_does_not_overwrite_a_newer_copy_that_was_unreachable() {
 
     cluster.ok("cluster reconcile --adopt --keep node2 web1");
     cluster.ok("instance sync-mirrors --wait web1");
-    assert_eq!(byte(&new), 1);
+    assert_eq!((byte(&new), byte(&pairs(&cluster, "web1")[0].1)), (2, 1));
 }
 
 #[test]

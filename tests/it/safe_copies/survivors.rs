@@ -35,7 +35,7 @@ fn the_last_copy_is_neither_deleted_nor_left_for_a_missing_one() {
     cluster.ok("node modify --offline yes node2");
     cluster.gnt("instance remove-mirror -b sda -p 2 web1").exits(1).says(&["cannot be checked"]);
     cluster.ok("instance failover -f --fenced web1");
-    assert_eq!(byte(&pairs(&cluster, "web1")[0].0), 1);
+    assert_eq!(byte(&disk_file(&cluster, "node3", &cluster.instance("web1").disks[0].uuid)), 1);
 }
 
 /// Gives up web1's replica while node3 is away, and returns the files of the disk and of that replica.

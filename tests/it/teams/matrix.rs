@@ -45,7 +45,7 @@ const RULES: [(Rule, &str); 9] = [
     (Rule::Authenticated, "GetCaller ListProjects ListAccess Logout"),
     (
         Rule::Listing,
-        "GetCluster ListInstances ListExports ListNetworks ListGroups ListPools ListNodeOses \
+        "GetCluster ListInstances ListExports ListTrash ListNetworks ListGroups ListPools ListNodeOses \
          ListTags WatchCluster SummarizeInstances FindInstances FindJobs FindExports ListJobs \
          GetStatus WatchEvents ListSchedules GetOffsiteStatus ListSecurityGroups ExplainConnection",
     ),
@@ -78,7 +78,8 @@ const TEAM_OPERATIONS: &str = "BACKUP_DRILL BACKUP_UPLOAD INSTANCE_RESTORE OS_AD
     INSTANCE_APPLY INSTANCE_MULTI_ALLOC INSTANCE_REBOOT INSTANCE_REBUILD INSTANCE_REINSTALL \
     INSTANCE_REMOVE INSTANCE_RENAME INSTANCE_ROLLBACK INSTANCE_SHUTDOWN \
     INSTANCE_SNAPSHOT INSTANCE_SNAPSHOT_REMOVE INSTANCE_START INSTANCE_WHILE_STOPPED TAGS_DEL TAGS_SET \
-    SECURITY_GROUP_ADD SECURITY_GROUP_APPLY SECURITY_GROUP_MODIFY SECURITY_GROUP_REMOVE";
+    SECURITY_GROUP_ADD SECURITY_GROUP_APPLY SECURITY_GROUP_MODIFY SECURITY_GROUP_REMOVE \
+    TRASH_RESTORE TRASH_REVERT";
 const OTHER_OPERATIONS: &str = "ADD_NODE BACKUP_SCHEDULE_ADD BACKUP_SCHEDULE_MODIFY BACKUP_SCHEDULE_REMOVE \
     BACKUP_PROMOTE BACKUP_STANDBY_FOLLOW BACKUP_STANDBY_UPDATE INSTANCE_PROMOTE \
     BURNIN_CHECK CLUSTER_BURNIN INSTANCE_FSTRIM INSTANCE_TRIM \
@@ -97,7 +98,7 @@ const OTHER_OPERATIONS: &str = "ADD_NODE BACKUP_SCHEDULE_ADD BACKUP_SCHEDULE_MOD
     NODE_MAINTENANCE NODE_MIGRATE NODE_MODIFY NODE_RECOVER NODE_REJOIN NODE_ROLL \
     OIDC_SET OS_MODIFY PROJECT_ADD PROJECT_MODIFY PROJECT_REMOVE \
     REMOVE_NODE STORAGE_ADD STORAGE_MODIFY STORAGE_REMOVE TOKEN_ADD TOKEN_REMOVE \
-    TOKEN_RESUME EXTERNAL_USER_REMOVE NETWORK_APPLY USER_ADD USER_MODIFY USER_REMOVE";
+    TOKEN_RESUME TRASH_PURGE EXTERNAL_USER_REMOVE NETWORK_APPLY USER_ADD USER_MODIFY USER_REMOVE";
 
 fn lists(list: &str, name: &str) -> bool {
     list.split_whitespace().any(|it| it == name)
@@ -122,6 +123,10 @@ fn callers(cluster: &Cluster) -> [String; 5] {
             "{ADD} --net 0:network=shared,ip=pool --tags crimson-tag --reason crimson-reason {name}"
         ));
     }
+    owner.ok(&format!("{ADD} crimson2"));
+    owner.ok("instance remove -f crimson2");
+    owner.ok("instance snapshot create db1 crimson-old");
+    owner.ok("instance snapshot remove -f db1 crimson-old");
     owner.ok("firewall add crimson.web");
     owner.ok("instance modify --net 0:security_groups=crimson.web web1");
     cluster.ok("network modify --security-groups crimson.web shared");
@@ -163,7 +168,9 @@ fn admitted(port: &Port, tokens: &[String; 5], path: &str, message: &[u8]) -> ([
     let is_refusal = |(code, text): &(Code, String)| {
         [Code::Unauthenticated, Code::PermissionDenied].contains(code)
             || (*code == Code::NotFound
-                && (text.starts_with("there is no") || text.contains("has no export")))
+                && (text.starts_with("there is no")
+                    || text.contains("has no export")
+                    || text.starts_with("the trash has no entry")))
     };
     (answers.each_ref().map(|answer| !is_refusal(answer)), format!("{answers:?}"))
 }
@@ -275,7 +282,16 @@ fn every_operation_follows_its_rule() {
     let cluster = Cluster::up(3);
     let (tokens, port) = (callers(&cluster), Port::of(&cluster));
     let (mut tried, mut allowed) = (BTreeSet::new(), BTreeSet::new());
-    for op in operations() {
+    let entry =
+        |name| cluster.ok(&format!("trash list --no-headers -o uuid {name}")).stdout.trim().parse().unwrap();
+    let trash = [
+        ops::TrashRestore::new(entry("crimson2"), label("crimson2")).into(),
+        ops::TrashRevert::new(entry("db1"), label("db1")).into(),
+        ops::TrashPurge { entry: entry("crimson2") }.into(),
+    ];
+    // The entries of the examples are not in this cluster.
+    let others = operations().into_iter().filter(|op| !op.row().op_id.starts_with("OP_TRASH_"));
+    for op in others.chain(trash) {
         let name = op.row().op_id.strip_prefix("OP_").unwrap();
         assert!(
             lists(TEAM_OPERATIONS, name) || lists(OTHER_OPERATIONS, name),

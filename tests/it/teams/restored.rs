@@ -7,7 +7,8 @@ use crate::{backups::list, harness::cluster::Cluster};
 
 fn restore(cluster: &Cluster, stopped: &[&str]) {
     for daemon in ["master"].iter().chain(stopped) {
-        cluster.devcluster(&["kill", daemon]).exits(0);
+        // It may be down already.
+        cluster.devcluster(&["kill", daemon]);
     }
     cluster.program("masterd", 1, &["--restore", &format!("{}/saved", cluster.dir().display())]).exits(0);
     cluster.accept_loss(1);

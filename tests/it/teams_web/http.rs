@@ -31,7 +31,7 @@ pub(crate) struct Reply {
 impl Client {
     /// Logs in to the console with the name as the password.
     #[track_caller]
-    pub(super) fn logged_in(web: &Web, name: &str) -> Self {
+    pub(crate) fn logged_in(web: &Web, name: &str) -> Self {
         let reply =
             Self::default().post(web, "/console/login", &format!("name={name}&password={name}")).is(303);
         Self::default().with("Cookie", reply.between("set-cookie: ", ";"))
@@ -45,7 +45,7 @@ impl Client {
         self.with("Authorization", &format!("Bearer {token}"))
     }
 
-    pub(super) fn get(&self, web: &Web, path: &str) -> Reply {
+    pub(crate) fn get(&self, web: &Web, path: &str) -> Reply {
         self.send(web, "GET", path, "")
     }
 
@@ -128,7 +128,7 @@ impl Reply {
     }
 
     #[track_caller]
-    pub(super) fn has(self, text: &str) -> Self {
+    pub(crate) fn has(self, text: &str) -> Self {
         assert!(self.text.contains(text), "{text:?} is not in {}", self.text);
         self
     }

@@ -49,7 +49,7 @@ fn rules() -> Vec<Rule> {
 
 impl Rule {
     /// Returns the path for the red team's objects.
-    fn path(&self, job: u64) -> String {
+    fn path(&self, job: u64, entry: &str) -> String {
         let names = [
             ("instances", "redvm"),
             ("backups", "redvm"),
@@ -60,6 +60,7 @@ impl Rule {
             ("nodes", "node2"),
             ("groups", "default"),
             ("pools", "file"),
+            ("trash", entry),
             ("disk", "0"),
             ("query", "instance"),
             ("filters", "00000000-0000-4000-8000-000000000001"),
@@ -115,11 +116,13 @@ fn leaks(user: &str, request: &str, reply: &Reply) -> Vec<String> {
     markers.filter(|marker| reply.text.contains(marker) && !request.contains(marker)).collect()
 }
 
-/// Gives each team a snapshot, a backup and a security group.
+/// Gives each team a snapshot, a backup, a security group and an entry in the trash.
 fn add_history(cluster: &Cluster) {
     for team in ["blue", "red"] {
         quoted(cluster, &format!("firewall add {team}team.web --rule 'out any to any'")).exits(0);
         cluster.ok(&format!("instance modify --net 0:security_groups={team}team.web {team}vm"));
+        cluster.ok(&format!("instance snapshot create {team}vm {team}snap0"));
+        cluster.ok(&format!("instance snapshot remove -f {team}vm {team}snap0"));
         cluster.ok(&format!("instance snapshot create {team}vm {team}snap"));
         cluster.ok(&format!("backup export -n node2 --incremental --reason {team}reason {team}vm"));
     }
@@ -161,15 +164,16 @@ fn every_route_follows_its_rule_and_shows_nothing_of_another_project() {
     let job = cluster.job_end(cluster.last_job().id).id;
     let export = clients[0].get(&web, "/console/backups/redvm").between("export=", "&").to_owned();
     let instance = cluster.instance("redvm");
+    let entry = cluster.ok("trash list --no-headers -o uuid redvm").stdout;
     let mut faults = Vec::new();
     for rule in rules() {
         let values = rule.values.replace("$JOB", &job.to_string()).replace("$EXPORT", &export);
         let values = values.replace("$DISK", &instance.disks[0].id).replace("$NIC", &instance.nics[0].uuid);
         let (path, body) = match rule.method {
             "GET" if rule.pattern.starts_with("/console") && !values.is_empty() => {
-                (format!("{}?{values}", rule.path(job)), "")
+                (format!("{}?{values}", rule.path(job, entry.trim())), "")
             }
-            _ => (rule.path(job), values.as_str()),
+            _ => (rule.path(job, entry.trim()), values.as_str()),
         };
         // Held open, so that a later user could join an earlier one's live page.
         let mut streams = Vec::new();

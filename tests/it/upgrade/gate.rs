@@ -175,8 +175,12 @@ mod long {
     fn a_host_below_the_level_cannot_join_until_it_is_upgraded() {
         let cluster = Cluster::with(&["--nodes", "2", "--bare"]);
         cluster.ok("cluster init --hypervisor fake dev");
+        // 0.4.0 does not know the key that sets the limit.
+        let config = cluster.node_dir(2).join("noded.toml");
+        let text = std::fs::read_to_string(&config).unwrap();
+        std::fs::write(&config, text.replace("trash_limit_percent", "# trash_limit_percent")).unwrap();
         let mut join = Command::new(previous::programs().join("muster-noded"));
-        join.args(["join", "--token-file", "-", "--config"]).arg(cluster.node_dir(2).join("noded.toml"));
+        join.args(["join", "--token-file", "-", "--config"]).arg(config);
         let refusal = start(join, &cluster.ok("node token create").stdout).finish().exits(1);
         refusal.says(&["node2", "Muster 0.4.0", "needs 0.5.0"]);
         cluster.join(2);

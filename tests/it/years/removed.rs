@@ -21,7 +21,7 @@ fn generations_of_removed_instances_go_after_their_retention_and_nothing_else_do
     cluster.ok("backup export -n node1 --incremental template");
     cluster.ok("backup export -n node1 template");
     for name in ["back", "gone", "template"] {
-        cluster.ok(&format!("instance remove -f {name}"));
+        cluster.ok(&format!("instance remove -f --purge {name}"));
     }
     add(&cluster, "gone", "--incremental");
     cluster
@@ -61,7 +61,7 @@ mod long {
         for name in ["gone", "kept"] {
             add(&cluster, name, "--remote vault");
         }
-        cluster.ok("instance remove -f gone");
+        cluster.ok("instance remove -f --purge gone");
         cluster.ok("cluster modify --upkeep delete_removed_backups_after=2d");
         wait_for("both places are known", || {
             cluster.record("removed_owners").as_object().is_some_and(|it| it.len() == 2)

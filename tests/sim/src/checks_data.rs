@@ -84,6 +84,16 @@ impl Simulation {
         }
     }
 
+    /// Expects the content of the first disk's new volume, if the job that has just committed is a reinstallation.
+    pub(crate) fn see_reinstallation(&mut self, job: &Job) {
+        let Op::InstanceReinstall(_) = &job.submission.op else { return };
+        let Some(plan) = job.prepared().map(|prepared| &prepared.plan) else { return };
+        let Some(disk) = plan.claim().and_then(|instance| instance.disks.first()) else { return };
+        if !plan.trash.entries.is_empty() {
+            self.storage.borrow_mut().newest.insert(disk.id, Content::default());
+        }
+    }
+
     /// Makes the backup's content the expected one, if the job that has just committed is a restore in place.
     pub(crate) fn see_restore(&mut self, job: &Job) {
         let Op::InstanceRestore(op) = &job.submission.op else { return };

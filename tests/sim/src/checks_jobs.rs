@@ -253,6 +253,7 @@ impl Simulation {
         self.check_verdict(job);
         self.check_steps(job);
         self.see_rollback(job);
+        self.see_reinstallation(job);
         self.see_restore(job);
         self.see_upload(job);
     }
@@ -425,6 +426,7 @@ fn key_of(touched: ConfigPart) -> Option<String> {
         ConfigPart::Instance(name) => Some(keys::instance(&name)),
         ConfigPart::Export(uuid) => Some(keys::export(uuid)),
         ConfigPart::Image(name) => Some(keys::image(&name)),
+        ConfigPart::Trash(uuid) => Some(keys::trash(uuid)),
         ConfigPart::SecurityGroup(name) => Some(keys::security_group(&name)),
         ConfigPart::Client(name) => Some(keys::client(&name)),
         ConfigPart::Access(key) => Some(keys::access(&key)),

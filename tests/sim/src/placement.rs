@@ -29,6 +29,7 @@ impl Simulation {
             facts,
             disk_mib: Some(1 << 20),
             lacks_shared_storage: false,
+            is_too_full_for_trash: false,
             lacks_firewall: Default::default(),
             pools: Default::default(),
         });

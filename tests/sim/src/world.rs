@@ -310,6 +310,7 @@ impl Simulation {
                 cluster
                     .cleanups
                     .values()
+                    .filter(|cleanup| !cluster.is_in_trash(cleanup))
                     .all(|it| is_away(it.call.node()) || it.copy_of.is_some_and(awaits_primary))
                     && online.all(|node| process.backlog.jobs_of(&node.name).is_empty())
             })

@@ -23,6 +23,7 @@ const GET: &[&str] = &[
     "deferred",
     "firewall",
     "firewall/*",
+    "trash",
     "help/**",
     "hooks",
     "hooks/explain",

@@ -159,11 +159,6 @@ pub fn write(export: &Export, instance: &Instance) -> String {
     serde_json::to_string_pretty(&manifest).expect("all keys are strings") + "\n"
 }
 
-/// Marks a manifest from [`write()`] as that of a guest that has shut down. No value can match, because line ends are escaped.
-pub(crate) fn with_shutdown(text: &str) -> String {
-    text.replacen("\n  \"did_shutdown\": false", "\n  \"did_shutdown\": true", 1)
-}
-
 /// Parses a manifest that `node` has found in the directory `path`.
 ///
 /// # Errors

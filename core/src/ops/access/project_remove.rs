@@ -9,7 +9,10 @@ use crate::{
     locks::{LockName, Locks},
     model::Cluster,
     names::ProjectName,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, common::trash,
+        examples,
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,12 +64,14 @@ impl Operation for ProjectRemove {
         if let Some(first) = contents.next() {
             return Err(Refusal::in_use(format!("it is not empty: it has {first}")));
         }
+        let entries = Vec::from_iter(cluster.trash.values().filter(|entry| entry.project == uuid));
+        trash::refuse_pinned(&entries)?;
         let grants = cluster.access.grants.values().filter(|it| it.rights.projects.contains_key(&uuid));
         let grants = grants.map(|it| common::set_role(cluster, it.grantee.clone(), Some(uuid), None).1);
         let tokens = common::remove_tokens(cluster, |token| token.project == Some(uuid));
         Ok(grants
             .chain(tokens)
-            .fold(Plan::new(), Plan::edit)
+            .fold(trash::plan_discard(Plan::new(), cluster, &entries), Plan::edit)
             .edit(Edit::AccessRemove { key: Key::Project(uuid) }))
     }
 

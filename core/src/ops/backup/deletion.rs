@@ -34,7 +34,9 @@ pub(super) fn expired(
 /// Forgets exports at the commit, and deletes their files afterwards, or when their node is back.
 pub(super) fn plan(mut plan: Plan, exports: &[Export]) -> Plan {
     plan.edits.extend(exports.iter().map(|export| Edit::ExportRemove { export: export.uuid }));
-    for group in exports.chunk_by(|one, other| one.directory() == other.directory()) {
+    for group in
+        exports.chunk_by(|one, other| (one.directory(), one.owner) == (other.directory(), other.owner))
+    {
         let first = &group[0];
         let names = group.iter().filter_map(Export::generation_name).collect();
         let call = match first.generation {
@@ -46,7 +48,19 @@ pub(super) fn plan(mut plan: Plan, exports: &[Export]) -> Plan {
     plan
 }
 
-fn deletes_export(call: &Call) -> bool {
+/// Whether a cleanup deletes this export.
+pub(crate) fn deletes(call: &Call, export: &Export) -> bool {
+    match export.generation_name() {
+        Some(name) => {
+            matches!(call, Call::Node(_, NodeCall::Backup(BackupCall::Prune { names, .. })) if names.contains(&name))
+        }
+        None => {
+            matches!(call, Call::Node(_, NodeCall::ExportRemove { export: uuid }) if *uuid == export.uuid)
+        }
+    }
+}
+
+pub(crate) fn deletes_export(call: &Call) -> bool {
     matches!(call, Call::Node(_, NodeCall::ExportRemove { .. } | NodeCall::Backup(BackupCall::Prune { .. })))
 }
 
@@ -54,6 +68,8 @@ impl Plan {
     /// Keeps the older exports that the plan would delete.
     pub(crate) fn skip_pruning(&mut self) {
         self.edits.retain(|edit| !matches!(edit, Edit::ExportRemove { .. }));
-        self.cleanups.retain(|(call, _)| !deletes_export(call));
+        self.cleanups
+            .retain(|(call, _)| !deletes_export(call) && !matches!(call, Call::Node(_, NodeCall::Trash(_))));
+        self.trash = Default::default();
     }
 }

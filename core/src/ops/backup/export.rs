@@ -118,7 +118,7 @@ impl BackupExport {
         }
         plan = plan_parts::plan_elsewhere(plan, given, instance);
         let timeout_ms = plan_parts::shutdown_timeout_ms(self.shutdown_timeout_s);
-        let may_force = self.force_stop || timeout_ms == 0 || !given.context.has_current_level;
+        let may_force = self.force_stop || timeout_ms == 0 || given.cluster.is_upgrading;
         plan = if may_force {
             plan_parts::plan_stop(plan, given.cluster, instance, timeout_ms)
         } else {
@@ -266,8 +266,7 @@ impl Operation for BackupExport {
             created_ms: given.context.now_ms,
             sequence: Some(next_sequence(given.cluster, instance, given.context.now_ms)),
             // Only the answer of its own stop can show that the guest has shut down.
-            did_shutdown: instance.is_shut_down()
-                || (self.stops(instance) && !given.context.has_current_level),
+            did_shutdown: instance.is_shut_down() || (self.stops(instance) && given.cluster.is_upgrading),
             nics: Some(exported_nics(given.cluster, instance)),
             tags: instance.tags.clone(),
             os_is_image: instance.os_is_image,

@@ -2,7 +2,7 @@
 
 pub(super) mod capture;
 pub(super) mod choice;
-mod deletion;
+pub(super) mod deletion;
 pub(super) mod drill;
 pub(super) mod export;
 pub(super) mod files;

@@ -156,7 +156,7 @@ impl SiteRestore {
             must_start = awaits_start;
         }
         if must_start && self.start {
-            let refuses_empty_disks = !self.allow_empty_disks && given.context.has_current_level;
+            let refuses_empty_disks = !self.allow_empty_disks && !given.cluster.is_upgrading;
             let start = InstanceStart { refuses_empty_disks, ..InstanceStart::new(instance.name.clone()) };
             plan.follow_ups.push(FollowUp { after: restored, ..FollowUp::new(start) });
         }

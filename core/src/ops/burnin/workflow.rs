@@ -151,7 +151,7 @@ impl Operation for ClusterBurnin {
 
     fn properties(&self) -> Properties {
         // A second one would take the guests of the first for leftovers.
-        Properties { is_serial: true, ..Properties::default() }
+        Properties { is_serial: true, is_scratch: true, ..Properties::default() }
     }
 
     fn locks(&self) -> Locks {

@@ -9,8 +9,10 @@ use crate::{
     model::Cluster,
     names::{ClusterName, NodeName},
     ops::{
-        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, backup::remove,
-        common::hooks, examples,
+        CheckInput, HookRow, Hooks, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row,
+        backup::remove,
+        common::{hooks, trash},
+        examples,
     },
 };
 
@@ -71,6 +73,7 @@ impl Operation for ClusterDestroy {
                 others.join(", ")
             )));
         }
+        trash::refuse_pinned(&trash::on_node(cluster, &cluster.master))?;
         remove::refuse_exports(cluster, &cluster.master)
     }
 
@@ -86,7 +89,8 @@ impl Operation for ClusterDestroy {
             Some(address) => Plan::new().step(take(None), take(Some(address.clone()))),
             None => Plan::new(),
         };
-        plan.last(Call::Master(MasterCall::LocalNodeLeave))
+        trash::plan_discard(plan, given.cluster, &trash::on_node(given.cluster, &given.cluster.master))
+            .last(Call::Master(MasterCall::LocalNodeLeave))
             .optional(Call::Master(MasterCall::CaRemove), Vec::new())
             .edit(Edit::ClusterDestroy)
     }

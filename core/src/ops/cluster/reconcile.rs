@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ops::common::planned_trash::GivenUp;
 use crate::{
     comparison::Adoption,
     edit::Edit,
@@ -174,6 +175,7 @@ fn plan_adoption(mut plan: Plan, cluster: &Cluster, adoption: &Adoption) -> Plan
         plan = plan.harmless(mirroring::stop(instance, &stale));
     }
     for (node, id, volume) in given_up {
+        plan.trash.given_up.push(GivenUp { disk: *id, node: node.clone(), volume: volume.clone() });
         for disk in instance.disks.iter().filter(|it| it.id == *id) {
             // Its size does not matter.
             let disk = crate::model::Disk { size_mib: 0, ..disk.clone() };

@@ -19,6 +19,8 @@ pub enum Condition {
     StillLost { node: NodeName, since_ms: u64 },
     /// No instance has taken the name of a drill's, which the commit would remove.
     NameIsFree(InstanceName),
+    /// The entry that is being restored has not expired.
+    InTrash(uuid::Uuid),
 }
 
 impl Condition {
@@ -29,6 +31,7 @@ impl Condition {
                 return Err(Refusal::already_exists(format!("instance {name} was created in the meantime")));
             }
             Condition::NameIsFree(_) => return Ok(()),
+            Condition::InTrash(entry) => return cluster.trash_entry(*entry).map(drop),
         };
         let node = lookup::node(cluster, name)?;
         let why = match self {
@@ -39,7 +42,10 @@ impl Condition {
             Condition::StillLost { since_ms, .. } if node.lost_since_ms() != Some(*since_ms) => {
                 "has returned or was modified in the meantime"
             }
-            Condition::InService(_) | Condition::StillLost { .. } | Condition::NameIsFree(_) => return Ok(()),
+            Condition::InService(_)
+            | Condition::StillLost { .. }
+            | Condition::NameIsFree(_)
+            | Condition::InTrash(_) => return Ok(()),
         };
         Err(Refusal::wrong_state(format!("node {name} {why}")))
     }

@@ -67,15 +67,15 @@ pub struct SubmitContext {
     /// Whether the job has yet to pass admission, which supplies the [`AdmissionFacts`](crate::ops::AdmissionFacts).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_admission: bool,
-    /// Whether the cluster's level was raised when the job was admitted. Otherwise its plan may use nothing that is new.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_current_level: bool,
     /// Identifies what the client asked for under its request ID. Jobs from before 0.3.0 have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_digest: Option<Uuid>,
     /// The job's own limit for its copies, in MiB/s. The cluster's applies if it is lower.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_bandwidth: Option<std::num::NonZeroU32>,
+    /// Whether the job and its children delete at once what would go to the trash.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub purges: bool,
     /// `None` in jobs from before 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub caller: Option<Arc<Caller>>,

@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::replica_check::ReplicaCheck;
+use super::{planned_trash::PlannedTrash, replica_check::ReplicaCheck};
 use crate::{
     calls::{Call, Description},
     edit::Edit,
@@ -81,6 +81,8 @@ pub struct Plan {
     pub edits: Vec<Edit>,
     /// Recorded in the commit, done after it; with whether one try is enough.
     pub cleanups: Vec<(Call, bool)>,
+    #[serde(default, skip_serializing_if = "PlannedTrash::is_empty")]
+    pub trash: PlannedTrash,
     /// Failed undos of other jobs that need not be done any more.
     pub settled: Vec<Call>,
     /// Jobs that come to be with the commit.

@@ -18,6 +18,8 @@ pub struct Properties {
     pub is_serial: bool,
     /// Its children change and record the states of its instance's replicas, so the master must not meanwhile.
     pub drives_mirrors: bool,
+    /// Its children remove only what they have made, so nothing of theirs goes to the trash.
+    pub is_scratch: bool,
     pub rescue: Option<Rescue>,
     /// A guest that is up keeps running while its primary node changes.
     pub moves_live: bool,

@@ -117,10 +117,13 @@ pub(crate) fn check_unused(
         )));
     }
     let removes = |call: &Call| matches!(call, Call::Node(node, NodeCall::DiskRemove { disk }) if is_same((node, disk)));
-    if cluster.cleanups.values().any(|cleanup| removes(&cleanup.call)) {
-        return Err(Refusal::in_use(format!(
-            "volume {id} belonged to a removed disk, and is about to be deleted"
-        )));
+    if let Some(cleanup) = cluster.cleanups.values().find(|cleanup| removes(&cleanup.call)) {
+        let fate = if cluster.is_in_trash(cleanup) {
+            "is in the trash: see gnt-trash list"
+        } else {
+            "is about to be deleted"
+        };
+        return Err(Refusal::in_use(format!("volume {id} belonged to a removed disk, and {fate}")));
     }
     Ok(())
 }
@@ -157,6 +160,11 @@ pub(crate) fn call(node: &NodeName, call: VolumeCall) -> Call {
     Call::Node(node.clone(), NodeCall::Volume(call))
 }
 
+pub(crate) fn create(node: &NodeName, volume: &VolumeRef, size_mib: u64) -> Call {
+    let VolumeRef { pool, name, info } = volume.clone();
+    Call::Node(node.clone(), NodeCall::DiskCreate { disk: name, size_mib, pool, info })
+}
+
 pub(crate) fn remove(node: &NodeName, volume: &VolumeRef) -> Call {
     Call::Node(node.clone(), NodeCall::DiskRemove { disk: volume.clone() })
 }
@@ -184,12 +192,7 @@ pub(crate) fn plan_create(plan: Plan, node: &NodeName, volume: &VolumeRef, size_
             call(node, VolumeCall::Disown { volumes }),
         );
     }
-    let plan = plan_check_pool(plan, node, &volume.pool);
-    let VolumeRef { pool, name, info } = volume.clone();
-    plan.step(
-        Call::Node(node.clone(), NodeCall::DiskCreate { disk: name, size_mib, pool, info }),
-        remove(node, volume),
-    )
+    plan_check_pool(plan, node, &volume.pool).step(create(node, volume, size_mib), remove(node, volume))
 }
 
 /// Creates the volume of a new disk and those of its replicas.

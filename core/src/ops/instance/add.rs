@@ -313,6 +313,18 @@ fn add_devices(
     draft.check_mirrorable()
 }
 
+/// Returns the variables of a new instance in version 1 of the hook interface.
+pub(crate) fn variables_v1(cluster: &Cluster, instance: &Instance) -> Env {
+    let be = cluster.be_of(instance);
+    hooks::instance_env(instance)
+        .set("DISK_TEMPLATE", instance.template.as_str())
+        .set("MEM_SIZE", be.memory_mib().to_string())
+        .set("DISK_SIZE", instance.disk_size_mib(0).to_string())
+        .set("SWAP_SIZE", instance.disk_size_mib(1).to_string())
+        .set("VCPUS", be.vcpus.0.to_string())
+        .optional("INSTANCE_IP", instance.ip().map(|ip| ip.to_string()))
+}
+
 impl Operation for InstanceAdd {
     const ROW: Row = Row {
         op_id: "OP_INSTANCE_ADD",
@@ -491,15 +503,7 @@ impl Operation for InstanceAdd {
         match given.cluster.hooks.version {
             HooksVersion::V1 => {
                 let env = {
-                    let instance = &checked.instance;
-                    let be = given.cluster.be_of(instance);
-                    let env = hooks::instance_env(instance)
-                        .set("DISK_TEMPLATE", instance.template.as_str())
-                        .set("MEM_SIZE", be.memory_mib().to_string())
-                        .set("DISK_SIZE", instance.disk_size_mib(0).to_string())
-                        .set("SWAP_SIZE", instance.disk_size_mib(1).to_string())
-                        .set("VCPUS", be.vcpus.0.to_string())
-                        .optional("INSTANCE_IP", instance.ip().map(|ip| ip.to_string()));
+                    let env = variables_v1(given.cluster, &checked.instance);
                     match &checked.export {
                         None => fresh(env, "INSTANCE_ADD_MODE"),
                         Some(export) => env

@@ -19,7 +19,7 @@ use crate::{
         common::{
             guest, hooks, lookup,
             mirroring::{self, Replica, StartOptions},
-            offline_primary, plan_parts, volumes,
+            offline_primary, plan_parts, trash, volumes,
         },
         examples,
         node::fencing::{self, OldPrimary},
@@ -254,6 +254,7 @@ impl Operation for InstanceFailover {
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { before, after, spare, old_primary, storage_fence, recovery, warning } = checked;
         let mut plan = Plan::new();
+        plan.trash.given_up = trash::diverged(given.cluster, before, after, self.ignore_consistency);
         if matches!(old_primary, OldPrimary::Stops) && recovery.is_none() {
             plan = volumes::plan_share(plan, before, after);
         }
@@ -458,8 +459,14 @@ mod tests {
             assert_eq!(after.primary, before.secondaries()[0]);
             assert_eq!(after.secondaries(), std::slice::from_ref(&before.primary));
             for (new, old) in after.disks.iter().zip(&before.disks) {
-                assert_eq!(new.mirrors[0].volume, old.volume);
                 assert_eq!(new.volume, old.mirrors[0].volume);
+                if prepared.plan.trash.has_volume(&old.volume) {
+                    assert!(
+                        !new.has_volume(old.volume.name) && new.mirrors[0].state == CopyState::Inconsistent
+                    );
+                    continue;
+                }
+                assert_eq!(new.mirrors[0].volume, old.volume);
                 assert_eq!(new.mirrors[0].id, old.mirrors[0].id);
                 let expected = if left_behind { CopyState::Stale } else { old.mirrors[0].state };
                 assert_eq!(new.mirrors[0].state, expected);

@@ -1,4 +1,6 @@
 //! OP_INSTANCE_REINSTALL: reinstalls an OS definition on an instance's disks, destroying their contents.
+//!
+//! Disk 0 gets a new volume if the trash can keep its old one. A definition also sees the other disks, as they are.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +14,7 @@ use crate::{
     ops::{
         CheckInput, HookRow, Hooks, KnownName, ObjectKind, Operation, OsNodes, OsUse, Plan, Properties,
         Refusal, RequiredRole, Row,
-        common::{guest, hooks, mirroring, plan_parts},
+        common::{guest, hooks, mirroring, plan_parts, trash, volumes},
         examples,
     },
     params::{OsParams, ParamChange, PrivateOsParams, SecretOsParams},
@@ -135,6 +137,10 @@ impl Operation for InstanceReinstall {
         let is_implied = os != instance.os && install::implies_cloud_init(given.cluster, &after);
         let fresh_id = plan_parts::fresh_uuid(given, plan_parts::OBJECT);
         install::change_cloud_init(&mut after, &self.cloud_init, is_implied, fresh_id)?;
+        if trash::has_room_beside(given, &after.primary, &after.disks[0]) {
+            let name = plan_parts::fresh_uuid(given, plan_parts::FILES);
+            after.disks[0].volume = after.disks[0].volume.sibling(given.cluster.uuid, name, 0);
+        }
         guest::check(given.cluster, &after)?;
         let warnings = install::check(given.cluster, &after, &self.os_params_secret)?;
         Ok((after, warnings))
@@ -147,8 +153,13 @@ impl Operation for InstanceReinstall {
     fn plan(&self, given: CheckInput<'_>, (instance, warnings): &Self::Checked) -> Plan {
         let (cluster, secret) = (given.cluster, &self.os_params_secret);
         let plan = Plan { warnings: warnings.clone(), ..Plan::new() };
-        let plan =
+        let mut plan =
             install::plan_verify(install::plan_fetch(plan, cluster, instance), cluster, instance, secret);
+        let (old, new) = (&hooks::instance_before(given, &self.instance).disks[0], &instance.disks[0]);
+        if new.volume != old.volume {
+            plan = volumes::plan_create(plan, &instance.primary, &new.volume, new.size_mib);
+            plan = plan.cleanup(volumes::remove(&instance.primary, &old.volume));
+        }
         let plan = plan.last(install::create(cluster, instance, secret, true));
         let after = mirroring::left_behind(given.cluster, None, instance);
         mirroring::plan_refresh(plan, given.cluster, instance)

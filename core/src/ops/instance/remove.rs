@@ -156,7 +156,7 @@ mod tests {
     fn every_file_is_cleaned_up_and_none_is_removed_before() {
         let (cluster, context, op) = InstanceRemove::examples().remove(0);
         let plan = examples::prepared(&op, &cluster, &context, &cluster.master).plan;
-        assert_eq!((plan.steps.len(), plan.cleanups.len()), (1, 4));
+        assert_eq!((plan.steps.len(), plan.cleanups.len()), (1, 5), "one cleanup is for the trash");
         assert!(plan.cleanups.iter().all(|(_, once)| !once));
     }
 

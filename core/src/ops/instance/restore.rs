@@ -13,6 +13,7 @@ use super::{add::import, parts::draft::Draft};
 use crate::{
     calls::{Call, NodeCall},
     catalogue::Purpose,
+    cloud_init::CloudInit,
     devices::{Device, DeviceRef},
     edit::Edit,
     locks::{LockName, Locks},
@@ -291,8 +292,11 @@ impl Operation for InstanceRestore {
         self.settle_other_disks(&mut draft, before, &export)?;
         let (mut after, mut warnings) = draft.finish()?;
         // With another ID in its seed, the restored system would run cloud-init's first boot again.
-        (after.os, after.os_is_image, after.cloud_init) =
-            (export.os.clone(), export.os_is_image, export.cloud_init.clone());
+        (after.os, after.os_is_image, after.cloud_init) = (
+            export.os.clone(),
+            export.os_is_image,
+            CloudInit::restored(export.cloud_init.clone(), before.cloud_init.as_deref()),
+        );
         warnings.extend(restore_hardware(cluster, &mut after, &export));
         if self.is_lost {
             warnings.extend(drop_losses(cluster, &mut after)?);

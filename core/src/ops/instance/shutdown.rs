@@ -99,7 +99,7 @@ impl Operation for InstanceShutdown {
     fn plan(&self, given: CheckInput<'_>, checked: &Checked) -> Plan {
         let Checked { instance, primary, storage_fence } = checked;
         // Only the answer of the stop can show that it was clean.
-        let had_unclean_stop = given.context.has_current_level && !instance.is_shut_down();
+        let had_unclean_stop = !given.cluster.is_upgrading && !instance.is_shut_down();
         let after = Instance { up: false, had_unclean_stop, ..instance.clone() };
         let gone = |plan: Plan| {
             let plan = storage_fence.iter().cloned().fold(plan, Plan::harmless);
@@ -191,7 +191,13 @@ mod tests {
             let before = cluster.instances[&op.instance].clone();
             assert_eq!(
                 **after,
-                Instance { up: false, serial: 2, modified_ms: examples::context().now_ms, ..before }
+                Instance {
+                    up: false,
+                    had_unclean_stop: true,
+                    serial: 2,
+                    modified_ms: examples::context().now_ms,
+                    ..before
+                }
             );
             assert!(plan.cleanups.is_empty(), "{:?}", plan.cleanups);
         }

@@ -6,7 +6,7 @@ use uuid::Uuid;
 use crate::{
     calls::{
         BackupCall, Call, GanetiCall, HotplugChange, MasterCall, MigrationCall, MirrorCall, NodeCall,
-        VolumeCall,
+        TrashCall, VolumeCall,
     },
     locks::{LockName, Locks},
     model::{Cluster, Instance, Unconfirmed},
@@ -139,6 +139,7 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
         }
         NodeCall::Backup(call) => !call.copies().iter().any(|copy| is_configured(cluster, &copy.to)),
         NodeCall::Ganeti(call) => ganeti_call_is_wanted(cluster, call),
+        NodeCall::Trash(TrashCall::Keep { data }) => cluster.trash.contains_key(&data.entry),
         NodeCall::ExportRemove { export } => !cluster.exports.contains_key(export),
         NodeCall::ImageRemove { image } => cluster.images.values().all(|known| known.uuid != *image),
         NodeCall::DiskResize { disk, size_mib } => {
@@ -157,6 +158,7 @@ fn node_call_is_wanted(cluster: &Cluster, node: &NodeName, call: &NodeCall) -> b
             !mirrors.any(|mirror| copies.contains(&mirror.volume.name))
         }
         NodeCall::Mirror(_)
+        | NodeCall::Trash(TrashCall::Reclaim { .. })
         | NodeCall::Migration(_)
         | NodeCall::GuestResume { .. }
         | NodeCall::ExportCheck { .. }

@@ -56,22 +56,13 @@ pub struct AdmissionFacts {
     pub node_facts: Option<NodeFacts>,
     pub unfit_nodes: BTreeMap<NodeName, String>,
     pub adopted_mib: BTreeMap<VolumeId, u64>,
-    pub has_current_level: bool,
 }
 
 impl SubmitContext {
     /// Returns the context of a job that has been admitted.
     #[must_use]
     pub fn admitted(self, findings: AdmissionFacts) -> Self {
-        let AdmissionFacts { pending, node_facts, unfit_nodes, adopted_mib, has_current_level } = findings;
-        SubmitContext {
-            pending,
-            node_facts,
-            unfit_nodes,
-            adopted_mib,
-            has_current_level,
-            awaits_admission: false,
-            ..self
-        }
+        let AdmissionFacts { pending, node_facts, unfit_nodes, adopted_mib } = findings;
+        SubmitContext { pending, node_facts, unfit_nodes, adopted_mib, awaits_admission: false, ..self }
     }
 }

@@ -16,7 +16,7 @@ use crate::{
         CheckInput, HookNodes, HookRow, Hooks, KnownName, ObjectKind, Operation, Plan, Refusal, RequiredRole,
         Row,
         backup::remove,
-        common::{hooks, lookup, plan_parts},
+        common::{hooks, lookup, plan_parts, trash},
         examples, snapshot,
     },
 };
@@ -43,8 +43,10 @@ fn forget(mut plan: Plan, cluster: &Cluster, node: &NodeName) -> Plan {
     for export in cluster.exports.values().filter(|export| export.node == *node) {
         plan = plan.edit(Edit::ExportRemove { export: export.uuid });
     }
+    plan = trash::plan_discard(plan, cluster, &trash::on_node(cluster, node));
     let left = cluster.cleanups.iter().filter(|(_, cleanup)| cleanup.call.node() == Some(node));
-    let left: Vec<CleanupId> = left.map(|(id, _)| *id).collect();
+    let is_left = |id: &CleanupId| !plan.edits.contains(&Edit::CleanupRemove { id: *id });
+    let left: Vec<CleanupId> = left.map(|(id, _)| *id).filter(is_left).collect();
     if !left.is_empty() {
         plan.warnings.push(format!(
             "node {node} has not finished cleaning up (pending calls: {}): disks and guests of removed instances may remain on it",
@@ -128,6 +130,7 @@ impl Operation for NodeRemove {
         refuse_backup_roles(given.cluster, name)?;
         if !node.offline {
             remove::refuse_exports(given.cluster, name)?;
+            trash::refuse_pinned(&trash::on_node(given.cluster, name))?;
         }
         Ok(node.clone())
     }
@@ -241,6 +244,7 @@ mod tests {
             attempts: 1,
             last_error: None,
             copy_of: None,
+            trash: None,
         };
         let (gone, kept) = (CleanupId { job: 1, index: 0 }, CleanupId { job: 1, index: 1 });
         cluster.cleanups = [(gone, cleanup("node3")), (kept, cleanup("node2"))].into();

@@ -6,7 +6,7 @@ use crate::{
     access::{Caller, CallerKind, Denial, Need, Principal, Project, ProjectRef},
     catalogue::Purpose,
     certificates::ClientRole::{self, Admin, Operator},
-    model::Cluster,
+    model::{Cluster, TrashEntry},
     ops::{InstanceAdd, InstanceApply, Op, RequiredRole, backup, common::lookup},
 };
 
@@ -29,6 +29,9 @@ impl Op {
             caller: Caller { role, ..who.caller.clone() },
             confined_to,
         };
+        if let Some(cluster) = cluster {
+            self.authorize_trash(cluster, who)?;
+        }
         let required = self.required_role();
         let needed = match required {
             RequiredRole::Team(_) | RequiredRole::Operator => Operator,
@@ -68,6 +71,26 @@ impl Op {
         }
     }
 
+    /// Hides the trash of other projects, and leaves the decision about writes that exist nowhere else to admins.
+    fn authorize_trash(&self, cluster: &Cluster, who: &Principal) -> Result<(), Denial> {
+        let Some(uuid) = self.trash_entry() else { return Ok(()) };
+        match cluster.trash.get(&uuid).filter(|entry| who.rights.role_in(entry.project).is_some()) {
+            Some(entry) if entry.is_pinned() => {
+                self.require_admin(cluster, who, &format!("deciding about {}", entry.describe()))
+            }
+            None if who.rights.is_confined() => Err(Denial::Unknown(TrashEntry::unknown(uuid))),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Checks that the caller is an admin of the cluster, or of the operation's project.
+    pub fn require_admin(&self, cluster: &Cluster, who: &Principal, action: &str) -> Result<(), Denial> {
+        if self.project(cluster).is_some_and(|project| who.rights.administered.contains(&project.uuid)) {
+            return Ok(());
+        }
+        who.require(Need::Cluster(Admin), &format!("{action}, except by an admin of the project,")).map(drop)
+    }
+
     /// Whether a logged-in user changes their own tokens or password. A token could otherwise outlive or outgrow itself.
     fn is_self_service(&self, who: &Principal) -> bool {
         let user = if let Op::TokenAdd(op) = self {
@@ -89,6 +112,12 @@ impl Op {
     /// Returns the project in which the caller may do it, or `None` if it does not concern exactly one.
     fn authorize_team(&mut self, cluster: &Cluster, who: &Principal) -> Result<Option<ProjectRef>, Denial> {
         self.check_confined_fields()?;
+        if self.trash_entry().is_some() {
+            let Some(project) = self.project(cluster) else { return Ok(None) };
+            who.require(Need::Project(project.uuid, Operator), &self.title())?;
+            self.write_out_names(cluster);
+            return Ok(Some(project.to_ref()));
+        }
         if let Some(group) = self.security_group() {
             let Some(owner) = group.project() else { return Ok(None) };
             let project = cluster.visible_project(&who.rights, &owner).map_err(Denial::Unknown)?;

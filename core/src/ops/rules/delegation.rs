@@ -72,6 +72,11 @@ impl Op {
             return self.authorize_image(cluster, who);
         }
         let administered = || cluster.projects().filter(|it| who.rights.administered.contains(&it.uuid));
+        if let Op::TrashPurge(_) = self {
+            return Ok(self
+                .project(cluster)
+                .filter(|project| who.rights.administered.contains(&project.uuid)));
+        }
         let named = |name: &ProjectName| administered().find(|it| it.name == *name);
         if let Op::GrantAdd(GrantAdd { project, .. }) | Op::GrantRemove(GrantRemove { project, .. }) = self {
             return Ok(project.as_ref().and_then(named));

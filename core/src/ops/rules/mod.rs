@@ -13,4 +13,5 @@ pub(super) mod plan_rules;
 pub(super) mod prepare;
 mod project_rules;
 mod standbys;
+mod trash;
 mod unconfirmed;

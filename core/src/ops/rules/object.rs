@@ -3,13 +3,16 @@
 use crate::{
     model::{Cluster, Instance},
     names::{InstanceName, SecurityGroupName},
-    ops::{BackupDrill, BackupUpload, ObjectKind, Op, Operation, Refusal, Row, TagsDel, TagsSet},
+    ops::{
+        BackupDrill, BackupUpload, ObjectKind, Op, Operation, Refusal, Row, TagsDel, TagsSet, TrashPurge,
+        TrashRestore, TrashRevert,
+    },
     refusal::Cause,
     tags::TagObject,
 };
 
 /// The kinds of object that hooks see as the cluster, by the start of the operation's ID.
-const CLUSTER_PARTS: [(&str, &str); 9] = [
+const CLUSTER_PARTS: [(&str, &str); 10] = [
     ("OP_OS_", "image"),
     ("OP_STORAGE_", "storage_pool"),
     ("OP_BACKUP_SCHEDULE_", "backup_schedule"),
@@ -19,6 +22,7 @@ const CLUSTER_PARTS: [(&str, &str); 9] = [
     ("OP_GRANT_", "grant"),
     ("OP_CLIENT_", "client"),
     ("OP_JOB_", "job"),
+    ("OP_TRASH_PURGE", "trash_entry"),
 ];
 
 /// Returns the instance on which an operation acts. An upload and a drill only read its backups.
@@ -49,6 +53,17 @@ impl Op {
             return None;
         }
         SecurityGroupName::parse(&self.target()).ok()
+    }
+
+    /// Returns the entry of the trash that it restores or purges.
+    pub fn trash_entry(&self) -> Option<uuid::Uuid> {
+        let (Op::TrashRestore(TrashRestore { entry, .. })
+        | Op::TrashRevert(TrashRevert { entry, .. })
+        | Op::TrashPurge(TrashPurge { entry })) = self
+        else {
+            return None;
+        };
+        Some(*entry)
     }
 
     /// Returns the name in its description, if it applies one.

@@ -45,6 +45,7 @@ impl Subject {
         if !self.properties.manages_standbys && !self.properties.adopts_state {
             standbys::add_steps(plan, cluster, effects);
         }
+        super::trash::add(plan, given, effects)?;
         crate::ops::os::iso::add_fetches(plan, cluster);
         attachments::add_update(plan, effects);
         Ok(())

@@ -65,7 +65,7 @@ impl Op {
 
     /// Lists the existing instances that it changes or copies.
     pub(crate) fn used_instances(&self) -> Vec<InstanceName> {
-        if self.described_name().is_some() {
+        if self.described_name().is_some() || self.trash_entry().is_some() {
             return Vec::new();
         }
         if let Op::TagsSet(TagsSet { object, .. }) | Op::TagsDel(TagsDel { object, .. }) = self {
@@ -100,6 +100,9 @@ impl Op {
 
     /// Returns the project that it concerns, if there is exactly one.
     pub fn project<'a>(&self, cluster: &'a Cluster) -> Option<&'a Project> {
+        if let Some(entry) = self.trash_entry() {
+            return cluster.project(cluster.trash.get(&entry)?.project);
+        }
         if let Op::InstanceApply(op) = self {
             return match (cluster.instances.get(op.present_name()), &op.description.project) {
                 (None, Some(name)) => cluster.project_named(name).ok(),
@@ -139,6 +142,8 @@ pub(crate) fn check(given: CheckInput<'_>, effects: &JobEffects) -> Result<(), R
                 .about("project", &project.name));
         }
         if given.context.is_confined {
+            // What an admin had given a removed instance comes back with it.
+            let before = before.or_else(|| cluster.trashed_instance(after.uuid));
             project_move::check_nics(cluster, before, after)?;
             crate::ops::network::spoof_filter::check_confined(cluster, before, after)?;
             crate::ops::firewall::attachments::check_confined(cluster, before, after, is_copy)?;
@@ -159,7 +164,7 @@ pub(crate) fn check(given: CheckInput<'_>, effects: &JobEffects) -> Result<(), R
 fn fills_from_saved(effect: &JobEffect, instance: &Instance) -> bool {
     let (Some(source), Some(destination)) = (&effect.source, &effect.destination) else { return false };
     let is_saved = match source.kind {
-        DataKind::Backup | DataKind::Snapshot | DataKind::Directory => true,
+        DataKind::Backup | DataKind::Snapshot | DataKind::Directory | DataKind::Trash => true,
         DataKind::Disk => source.instance_uuid != Some(instance.uuid),
         DataKind::Writes
         | DataKind::Upload

@@ -4,5 +4,5 @@ pub(super) mod common;
 pub(super) mod create;
 pub(super) mod remove;
 pub(super) mod rollback;
-mod rollback_nics;
-mod rollback_settings;
+pub(super) mod rollback_nics;
+pub(super) mod rollback_settings;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{common, rollback_nics, rollback_settings};
 use crate::{
     calls::{BackupCall, VolumeCopy},
+    cloud_init::CloudInit,
     devices::Device,
     edit::Edit,
     hooks::Env,
@@ -128,10 +129,11 @@ impl Operation for SnapshotRollback {
         let snapshot = common::find(before, self.name.as_ref())?;
         plan_parts::refuse_up(before)?;
         let Snapshot { params, os, os_is_image, cloud_init, .. } = Snapshot::clone(snapshot);
+        let cloud_init = CloudInit::restored(cloud_init, before.cloud_init.as_deref());
         let mut after = Instance { params, os, os_is_image, cloud_init, disks: Vec::new(), ..before.clone() };
         restore_disks(given, before, snapshot, &mut after)?;
         disk_limits::keep(given.cluster, before, &mut after);
-        let mut warnings = rollback_nics::restore(given, snapshot, &self.expected_nics, &mut after)?;
+        let mut warnings = rollback_nics::restore(given, &snapshot.nics, &self.expected_nics, &mut after)?;
         if given.context.is_confined {
             admin_settings::keep(before, &mut after);
         }
@@ -140,7 +142,7 @@ impl Operation for SnapshotRollback {
         warnings.extend(newer.map(|(index, disk)| {
             format!("disk {} is not in the snapshot, and is removed", disk.label(index))
         }));
-        warnings.extend(rollback_settings::warnings(given.cluster, before, &after));
+        warnings.extend(rollback_settings::warnings(given.cluster, before, &after, "the snapshot"));
         // The data must be recoverable even if the old configuration no longer suits the cluster.
         warnings.extend(
             guest::check(given.cluster, &after)

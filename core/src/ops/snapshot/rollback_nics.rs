@@ -1,10 +1,10 @@
-//! Restores the NICs of a snapshot, whose addresses other instances may have taken since.
+//! Restores the NICs of a snapshot or of an entry of the trash, whose addresses other instances may have taken since.
 
 use super::{common, rollback::SnapshotRollback};
 use crate::{
     firewall::GroupNames,
     locks::{LockName, Locks},
-    model::{Cluster, ExportedNic, Instance, Nic, Snapshot},
+    model::{Cluster, ExportedNic, Instance, Nic},
     ops::{
         CheckInput, IpChange, Refusal, backup::export::exported_nics, common::allocation,
         instance::add::import::current, network::spoof_filter,
@@ -26,7 +26,7 @@ impl SnapshotRollback {
     }
 }
 
-pub(super) fn lock(locks: Locks, nics: &[ExportedNic]) -> Locks {
+pub(crate) fn lock(locks: Locks, nics: &[ExportedNic]) -> Locks {
     nics.iter().fold(locks, |locks, nic| {
         allocation::lock(locks, nic.network.as_ref().map(|(_, name)| name), nic.ip.map(IpChange::Set))
             .exclusive(LockName::Mac(nic.mac))
@@ -34,15 +34,15 @@ pub(super) fn lock(locks: Locks, nics: &[ExportedNic]) -> Locks {
 }
 
 /// Replaces the instance's NICs, and returns warnings about the addresses that it cannot have back.
-pub(super) fn restore(
+pub(crate) fn restore(
     given: CheckInput<'_>,
-    snapshot: &Snapshot,
+    saved_nics: &[(uuid::Uuid, ExportedNic)],
     locked: &[ExportedNic],
     instance: &mut Instance,
 ) -> Result<Vec<String>, Refusal> {
     let (cluster, held) = (given.cluster, exported_nics(given.cluster, instance));
     let (mut nics, mut warnings) = (Vec::new(), Vec::new());
-    for (index, (id, saved)) in snapshot.nics.iter().enumerate() {
+    for (index, (id, saved)) in saved_nics.iter().enumerate() {
         let mut nic = current(cluster, saved);
         let refuse =
             |why: Refusal| why.reworded(format!("NIC {index} of the snapshot cannot be restored: {why}"));

@@ -14,7 +14,7 @@ fn changes<T: Params>(before: &T, after: &T) -> Vec<String> {
 }
 
 /// Describes what changes besides the data. The values of OS parameters and user data may be secret, and are left out.
-pub(super) fn warnings(cluster: &Cluster, before: &Instance, after: &Instance) -> Vec<String> {
+pub(crate) fn warnings(cluster: &Cluster, before: &Instance, after: &Instance, source: &str) -> Vec<String> {
     let mut reset = changes(&cluster.be_of(before), &cluster.be_of(after));
     reset.extend(changes(&cluster.hv_of(before), &cluster.hv_of(after)));
     reset.extend((before.os != after.os).then(|| format!("OS {} becomes {}", before.os, after.os)));
@@ -37,11 +37,11 @@ pub(super) fn warnings(cluster: &Cluster, before: &Instance, after: &Instance) -
     for (index, nic) in before.nics.iter().enumerate() {
         match after.nics.iter().find(|it| it.id == nic.id) {
             Some(restored) => reset.extend((restored != nic).then(|| format!("NIC {}", nic.label(index)))),
-            None => warnings.push(format!("NIC {} is not in the snapshot, and is removed", nic.label(index))),
+            None => warnings.push(format!("NIC {} is not in {source}, and is removed", nic.label(index))),
         }
     }
     if !reset.is_empty() {
-        warnings.push(format!("these settings return to the snapshot's: {}", reset.join("; ")));
+        warnings.push(format!("these settings return to their values in {source}: {}", reset.join("; ")));
     }
     warnings
 }

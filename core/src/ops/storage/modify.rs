@@ -60,7 +60,7 @@ impl StorageModify {
             || cluster.cleanups.values().any(|it| it.call.uses_pool(name));
         match moved.filter(|_| has_volumes) {
             Some(def) => Err(Refusal::in_use(format!(
-                "the parameter {} cannot change while pool {name} has volumes: add another pool and move them",
+                "the parameter {} cannot change while pool {name} has volumes, also in the trash: add another pool and move them",
                 def.name
             ))),
             None => Ok(after),

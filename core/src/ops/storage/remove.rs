@@ -8,7 +8,10 @@ use crate::{
     edit::Edit,
     locks::Locks,
     model::Cluster,
-    ops::{CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, examples},
+    ops::{
+        CheckInput, ObjectKind, Operation, Plan, Refusal, RequiredRole, Row, SubmitContext, common::trash,
+        examples,
+    },
     storage::{PoolName, Pools},
 };
 
@@ -65,7 +68,11 @@ impl Operation for StorageRemove {
                 first.name
             )));
         }
-        let mut pending = cluster.cleanups.values().map(|cleanup| &cleanup.call).chain(given.undone);
+        if !self.abandon {
+            trash::refuse_pinned(&trash::in_pool(cluster, name))?;
+        }
+        let cleanups = cluster.cleanups.values().filter(|cleanup| !cluster.is_in_trash(cleanup));
+        let mut pending = cleanups.map(|cleanup| &cleanup.call).chain(given.undone);
         if !self.abandon && pending.any(|call| call.uses_pool(name)) {
             return Err(Refusal::in_use(format!(
                 "volumes in pool {name} are still to be deleted: see gnt-cluster verify, or leave them with --abandon"
@@ -78,7 +85,15 @@ impl Operation for StorageRemove {
         let mut pools = Pools::clone(&given.cluster.pools);
         pools.remove(&self.name);
         let settled = given.undone.iter().filter(|call| call.uses_pool(&self.name)).cloned().collect();
-        let plan = Plan { settled, ..Plan::new() }.edit(Edit::PoolsSet { pools: Arc::new(pools) });
+        let mut plan = trash::plan_discard(
+            Plan { settled, ..Plan::new() },
+            given.cluster,
+            &trash::in_pool(given.cluster, &self.name),
+        );
+        if self.abandon {
+            plan.steps.retain(|step| !step.call.uses_pool(&self.name));
+        }
+        let plan = plan.edit(Edit::PoolsSet { pools: Arc::new(pools) });
         let pending = given.cluster.cleanups.iter().filter(|(_, cleanup)| cleanup.call.uses_pool(&self.name));
         pending.fold(plan, |plan, (id, _)| plan.edit(Edit::CleanupRemove { id: *id }))
     }

@@ -337,6 +337,7 @@ fn rows_without_hooks_run_none() {
         "OP_INSTANCE_SNAPSHOT_REMOVE",
         "OP_INSTANCE_RESTORE",
         "OP_INSTANCE_PROMOTE",
+        "OP_TRASH_RESTORE",
     ];
     assert_eq!(with, expected);
     for (cluster, context, op) in all_examples() {

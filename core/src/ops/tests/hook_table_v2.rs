@@ -276,6 +276,14 @@ fn rows_of_instances_that_are_made_and_unmade() -> Vec<Row> {
             ..add
         },
         Row {
+            op_id: "OP_TRASH_RESTORE",
+            target: "db1",
+            variables: "ADD_MODE=restore",
+            pre: "node1 node3",
+            post: "node1 node3",
+            ..add
+        },
+        Row {
             target: "mail1",
             variables: "SHUTDOWN_TIMEOUT=120;INSTANCE_STATUS=up;POST_INSTANCE_STATUS=down;POST_INSTANCE_NAME=mail1",
             post: MAIL,

@@ -84,6 +84,8 @@ const WITHOUT_HOOKS: &[&str] = &[
     "OP_BACKUP_STANDBY_FOLLOW",
     "OP_BACKUP_STANDBY_UPDATE",
     "OP_BACKUP_PROMOTE",
+    "OP_TRASH_REVERT",
+    "OP_TRASH_PURGE",
 ];
 
 #[test]
@@ -105,7 +107,9 @@ fn rows_without_hooks_in_version_2_run_none() {
 
 #[test]
 fn no_prefix_and_no_code_stands_for_two_operations() {
-    let hooks: Vec<_> = ROWS.iter().filter_map(|row| row.hooks2).collect();
+    // To the scripts, a restore from the trash is one more way to add an instance.
+    let rows = ROWS.iter().filter(|row| row.op_id != "OP_TRASH_RESTORE");
+    let hooks: Vec<_> = rows.filter_map(|row| row.hooks2).collect();
     let prefixes: BTreeSet<&str> = hooks.iter().map(|row| row.prefix).collect();
     let codes: BTreeSet<&str> = hooks.iter().map(|row| row.op_code).collect();
     assert_eq!((prefixes.len(), codes.len()), (hooks.len(), hooks.len()));

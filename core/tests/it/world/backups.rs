@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::{
     calls::{BackupCall, BackupImage, Call, CopyEndpoint, NodeCall, Output, RemoteTask, StandbyCopy},
-    model::Cluster,
+    model::{Cluster, Export, TrashEntry},
     names::{GenerationName, NodeName},
     offsite::Segments,
 };
@@ -22,7 +22,22 @@ fn downloaded(segments: &Segments) -> String {
     format!("segments {}", segments.sha256)
 }
 
+/// Iterates over the backups, with those in the trash.
+pub(super) fn all(cluster: &Cluster) -> impl Iterator<Item = &Export> {
+    cluster.exports.values().chain(cluster.trash.values().flat_map(TrashEntry::backups))
+}
+
 impl World {
+    pub(super) fn add_trash(&mut self, cluster: &Cluster) {
+        for entry in cluster.trash.values() {
+            for disk in entry.disks() {
+                self.shared.extend(disk.volume.is_shared().then_some(disk.volume.name));
+                let file = File { size_mib: disk.size_mib, content: format!("trashed {:?}", disk.id) };
+                self.disks.insert(self.at(&entry.node, disk.volume.name), file);
+            }
+        }
+    }
+
     pub(super) fn add_backups(&mut self, cluster: &Cluster) {
         for (snapshot, disk) in cluster.instances.values().flat_map(|it| it.snapshot_disks()) {
             self.shared.extend(disk.volume.is_shared().then_some(disk.volume.name));
@@ -41,7 +56,7 @@ impl World {
                 self.disks.insert(self.at(&instance.primary, disk.volume.name), file);
             }
         }
-        for export in cluster.exports.values() {
+        for export in all(cluster) {
             let images =
                 (0..export.disks.len()).map(|index| (index.to_string(), "saved".to_owned())).collect();
             self.backups

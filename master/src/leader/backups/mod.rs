@@ -1,6 +1,5 @@
 //! Compares the list of backups with the nodes.
 
-pub(crate) mod failed_reads;
 mod inventory;
 mod listing;
 mod pauses;

@@ -70,6 +70,7 @@ pub(crate) async fn query(
             capacity_mib: space.map(|it| it.capacity_mib),
             is_thin: space.is_some_and(|it| it.thin),
             is_full: space.is_some_and(|it| it.full.is_some()),
+            is_too_full_for_trash: space.is_some_and(|it| it.too_full_for_trash),
             problem: report.problem.clone(),
         };
         term.host_facts.set_report(node, &pool.name, &report);

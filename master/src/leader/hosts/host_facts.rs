@@ -61,6 +61,7 @@ impl StoredFacts {
         Host {
             facts: self.facts.clone(),
             disk_mib: self.disk_mib,
+            is_too_full_for_trash: false,
             lacks_shared_storage: self.lacks_shared_storage,
             lacks_firewall: TapModes::default(),
             pools: BTreeMap::new(),
@@ -97,6 +98,7 @@ impl State {
             pools: self.hosts.get(&name).map(|known| known.pools.clone()).unwrap_or_default(),
             cpu: self.hosts.get(&name).and_then(|known| known.cpu.clone()),
             lacks_firewall: self.hosts.get(&name).map(|known| known.lacks_firewall).unwrap_or_default(),
+            is_too_full_for_trash: self.hosts.get(&name).is_some_and(|known| known.is_too_full_for_trash),
             ..kept.host()
         };
         if self.hosts.get(&name).is_none_or(|known| **known != host) {
@@ -105,11 +107,15 @@ impl State {
         self.kept.insert(name, kept);
     }
 
-    fn keep_firewall(&mut self, name: &NodeName, lacks_firewall: TapModes) {
+    /// Notes the parts of a node's state that are not stored.
+    fn keep_limits(&mut self, name: &NodeName, lacks_firewall: TapModes, is_too_full_for_trash: bool) {
         if let Some(known) = self.hosts.get(name)
-            && known.lacks_firewall != lacks_firewall
+            && (known.lacks_firewall, known.is_too_full_for_trash) != (lacks_firewall, is_too_full_for_trash)
         {
-            self.hosts.insert(name.clone(), Arc::new(Host { lacks_firewall, ..Host::clone(known) }));
+            self.hosts.insert(
+                name.clone(),
+                Arc::new(Host { lacks_firewall, is_too_full_for_trash, ..Host::clone(known) }),
+            );
         }
     }
 
@@ -218,7 +224,7 @@ impl HostFactsStore {
     pub fn told(&self, name: &NodeName, node: Uuid, said: &v1::NodeState, now_ms: u64) {
         self.told_facts(name, node, said, now_ms);
         self.state().keep_cpu(name, &said.cpu);
-        self.state().keep_firewall(name, lacking_modes(said));
+        self.state().keep_limits(name, lacking_modes(said), said.too_full_for_trash);
     }
 
     /// Returns the best `cpu_type` that is the same on a group's online nodes, if each has reported its CPU.

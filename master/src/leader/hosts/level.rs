@@ -88,7 +88,6 @@ async fn is_ready(handle: &ClusterHandle, candidate: &Candidate) -> bool {
 async fn raise(handle: &ClusterHandle, candidate: &Candidate) {
     let Level { number, release } = Level::CURRENT;
     candidate.level.raise(number);
-    handle.answer(Input::LevelRaised).await;
     let entry = Entry {
         action: "RaiseLevel".to_owned(),
         result: "success".to_owned(),
@@ -97,7 +96,9 @@ async fn raise(handle: &ClusterHandle, candidate: &Candidate) {
     };
     let commit =
         handle.ask(|reply| Command::Audit(Ring::Actions, Box::new(entry), Box::new(move || reply(()))));
-    if commit.await.is_ok() {
+    // The first entry of the new format raises the level, so it must be the one with the audit record.
+    let (committed, ()) = tokio::join!(biased; commit, handle.answer(Input::LevelRaised));
+    if committed.is_ok() {
         tracing::info!(level = number, "raised the cluster's level");
     }
 }

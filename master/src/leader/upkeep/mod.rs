@@ -6,5 +6,9 @@ mod checks;
 mod history;
 mod removed;
 mod submit;
+mod trash;
 
-pub(crate) use self::{checks::run as run_checks, history::run as run_history, removed::run as run_removed};
+pub(crate) use self::{
+    checks::run as run_checks, history::run as run_history, removed::run as run_removed,
+    trash::run as run_trash,
+};

@@ -1,10 +1,6 @@
 //! Deletes the generations of removed instances, on nodes and on remotes, once their retention is over.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use muster_core::{
     model::{Cluster, backup::DAY_MS},
@@ -118,7 +114,7 @@ impl Deleter {
         }
         // After the listing, in which a restore may have brought an instance back.
         let cluster = term.handle.cluster()?;
-        let present = BTreeSet::from_iter(cluster.instances.values().map(|it| it.uuid));
+        let present = cluster.restorable_instances();
         let of_cluster =
             listing.backups.iter().filter(|it| it.data.is_some() && it.label.cluster == cluster.uuid);
         let removed =

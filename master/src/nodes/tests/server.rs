@@ -540,6 +540,13 @@ impl NodeService for TestNode {
         ask_agents(AskAgentsRequest) -> AskAgentsResponse;
     }
 
+    async fn sync_trash(
+        &self,
+        _: Request<v1::SyncTrashRequest>,
+    ) -> Result<Response<v1::SyncTrashResponse>, Status> {
+        Ok(Response::new(v1::SyncTrashResponse::default()))
+    }
+
     async fn list_labels(
         &self,
         _: Request<v1::ListLabelsRequest>,

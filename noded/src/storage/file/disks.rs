@@ -66,6 +66,10 @@ impl FileDisks {
         Self { folder: folder.to_owned() }
     }
 
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
     pub(crate) fn file(&self, volume: &VolumeRef) -> PathBuf {
         self.folder.join(volume.id().as_str())
     }

@@ -244,7 +244,11 @@ impl<'a> Scenario<'a> {
         let mut result = self.run(restore(None));
         let is_newer = |it: &&Backup| it.position > expected.position && it.content != 0;
         if result.as_ref().is_err_and(|why| why.contains(&format!("specify --id={}", expected.id))) {
-            let has_newer = machine.local.iter().chain(&machine.uploaded).any(|it| is_newer(&it));
+            // Only its local copy tells that an upload is blank.
+            let local = self.lab.local_backups(self.site.id);
+            let may_be_newer = |it: &Backup| it.position > expected.position && !local.contains(&it.id);
+            let has_newer = machine.local.iter().any(|it| is_newer(&it))
+                || machine.uploaded.iter().any(|it| is_newer(&it) || may_be_newer(it));
             self.require(has_newer, "a restore has refused the newest backup");
             result = self.run(restore(Some(expected.id)));
         } else {

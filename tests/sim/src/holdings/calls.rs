@@ -1,6 +1,6 @@
 //! The dispatch of node calls, and the images that the master copies between nodes.
 
-use muster_core::calls::{CallAnswer, CopyEndpoint, NodeCall, Output};
+use muster_core::calls::{CallAnswer, CopyEndpoint, NodeCall, Output, TrashCall};
 
 use super::Holdings;
 use crate::storage::Content;
@@ -28,7 +28,10 @@ impl Holdings {
             NodeCall::GuestStart { guest, .. } => {
                 self.start_paused(guest).and_then(|()| self.resume(guest.uuid))?
             }
-            NodeCall::GuestStop { instance, .. } => self.stop(*instance),
+            NodeCall::GuestStop { instance, .. } => {
+                self.stop(*instance);
+                return Ok(Output { is_clean_stop: Some(true), ..Output::default() });
+            }
             NodeCall::GuestResume { instance, .. } => self.resume(*instance)?,
             NodeCall::GuestReboot { instance, .. } => self.guest(*instance).map(drop)?,
             NodeCall::OsCreate { guest, .. } | NodeCall::OsRename { guest, .. } => {
@@ -62,6 +65,11 @@ impl Holdings {
             }
             NodeCall::DisksSnapshot { disks, .. } => {
                 disks.iter().try_for_each(|(disk, snapshot)| self.fill(*snapshot, self.content(*disk)?))?;
+            }
+            // The simulated pools never fill up.
+            NodeCall::Trash(TrashCall::Keep { .. }) => {}
+            NodeCall::Trash(TrashCall::Reclaim { data }) => {
+                data.volumes.iter().try_for_each(|volume| self.content(volume.name).map(drop))?;
             }
             NodeCall::Volume(call) => return self.apply_volume(call),
             NodeCall::Backup(call) => return self.apply_backup(call),

@@ -81,6 +81,7 @@ impl Simulation {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "an arm for each operation")]
     fn on_instance(&mut self, cluster: &Cluster, draw: u64) -> Op {
         let Some(found) = self.any_instance(cluster) else {
             return Op::InstanceAdd(self.instance_add(cluster));

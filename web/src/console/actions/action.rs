@@ -62,6 +62,7 @@ impl Action {
             {
                 manages_members
             }
+            RequiredRole::Admin if self.scope == Scope::Object(Tab::TRASH) => manages_members,
             RequiredRole::Admin => visit.role.is_admin(),
             RequiredRole::Local => false,
         }

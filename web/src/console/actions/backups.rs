@@ -97,7 +97,7 @@ pub(crate) const ROLL_BACK: Action = Action {
     scope: Scope::Object(Tab::INSTANCES),
     name: "rollback",
     title: "Roll back",
-    about: "Restores the disks and the configuration. Everything written since the snapshot is lost. A running \
+    about: "Restores the disks and the configuration. Everything written since the snapshot is given up. A running \
             guest is shut down, and started again.",
     is_harsh: true,
     row: &ops::SnapshotRollback::ROW,
@@ -116,7 +116,7 @@ pub(crate) const REMOVE_SNAPSHOT: Action = Action {
     scope: Scope::Object(Tab::INSTANCES),
     name: "remove-snapshot",
     title: "Remove snapshot",
-    about: "Permanently deletes the snapshot.",
+    about: "Removes the snapshot. The trash keeps it, if it has room.",
     is_harsh: true,
     row: &ops::SnapshotRemove::ROW,
     fields: &[SAVED],
@@ -192,7 +192,7 @@ pub(crate) const RESTORE_IN_PLACE: Action = Action {
     scope: Scope::Object(Tab::INSTANCES),
     name: "restore",
     title: "Restore in place",
-    about: "Replaces the disks with those of the backup. Everything written since is lost. A running guest is shut down, \
+    about: "Replaces the disks with those of the backup. Everything written since is given up. A running guest is shut down, \
             and started again.",
     is_harsh: true,
     row: &ops::InstanceRestore::ROW,
@@ -242,7 +242,7 @@ pub(crate) const REMOVE: Action = Action {
     scope: Scope::Object(Tab::BACKUPS),
     name: "remove",
     title: "Remove backup",
-    about: "Permanently deletes this backup. Other backups stay complete.",
+    about: "Removes this backup. The trash keeps it, if it has room. Other backups stay complete.",
     is_harsh: true,
     row: &ops::BackupRemove::ROW,
     fields: &[optional("export", "Backup", "", Kind::Hidden), STORED_ON, GENERATION],

@@ -25,7 +25,7 @@ use crate::{
 /// Instances in one selection: a page of the list.
 pub(crate) const SELECTION_MAX: usize = 100;
 
-const ACTIONS: [&[&Action]; 13] = [
+const ACTIONS: [&[&Action]; 14] = [
     guest_setup::ALL,
     schedules::ALL,
     remotes::ALL,
@@ -36,6 +36,7 @@ const ACTIONS: [&[&Action]; 13] = [
     nodes::ALL,
     networks::ALL,
     firewall::ALL,
+    super::trash::ALL,
     storage::ALL,
     projects::ALL,
     access::ALL,
@@ -224,7 +225,8 @@ impl Confirmation {
 /// Returns the page's heading, and the URL of its "Back" button.
 fn heading_and_origin(title: &str, tab: Tab, object: Option<&String>) -> (String, String) {
     match object {
-        Some(object) if object.is_empty() => (title.to_owned(), tab.path.to_owned()),
+        // An entry of the trash has no page, and its UUID tells nothing.
+        Some(object) if object.is_empty() || tab == Tab::TRASH => (title.to_owned(), tab.path.to_owned()),
         Some(object) => (format!("{title}: {object}"), format!("{}/{}", tab.path, encoded(object))),
         None => (format!("{title}: selected instances"), tab.path.to_owned()),
     }

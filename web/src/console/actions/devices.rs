@@ -87,7 +87,7 @@ pub(crate) const REMOVE_DISK: Action = Action {
     scope: Scope::Object(Tab::INSTANCES),
     name: "remove-disk",
     title: "Remove disk",
-    about: "Permanently deletes the disk and its data. Unmount it in the guest first.",
+    about: "Removes the disk. The trash keeps it, if it has room. Unmount it in the guest first.",
     is_harsh: true,
     row: &ops::InstanceModify::ROW,
     fields: &[DEVICE, CONFIRM],

@@ -263,7 +263,7 @@ pub(crate) const REMOVE: Action = Action {
     scope: Scope::Object(Tab::INSTANCES),
     name: "remove",
     title: "Remove",
-    about: "Shuts the guest down, and permanently deletes the instance, its snapshots and all data on its disks.",
+    about: "Shuts the guest down, and removes the instance with its snapshots and disks. The trash keeps them, if it has room.",
     is_harsh: true,
     row: &ops::InstanceRemove::ROW,
     fields: &[CONFIRM],

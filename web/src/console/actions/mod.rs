@@ -30,6 +30,7 @@ mod subject;
 mod submit;
 mod suggest;
 pub(crate) mod targets;
+pub(crate) mod trash;
 mod upload;
 
 pub(crate) use self::{

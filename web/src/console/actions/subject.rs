@@ -79,6 +79,14 @@ impl Subject {
             Scope::Object(Tab::FIREWALL) => {
                 subject.project = visit.data.security_group(name).await?.0.project
             }
+            Scope::Object(Tab::TRASH) => {
+                let entry = visit.data.trash().await?.into_iter().find(|entry| entry.uuid == name);
+                let entry = entry.ok_or_else(|| {
+                    Refusal::new(StatusCode::NOT_FOUND, "the trash no longer has this entry".to_owned())
+                })?;
+                subject.contents = html! { p { "The trash has " (entry.description) "." } };
+                subject.project = Some(entry.project);
+            }
             Scope::Object(Tab::PROJECTS) => subject.show_project(visit.data.project(name).await?),
             Scope::Cluster(Tab::INSTANCES) => {
                 let cluster = &visit.data.cluster;

@@ -114,7 +114,7 @@ fn destination(action: &Action, object: &str, operation: &Operation, has_succeed
     | Operation::InstanceRename(v1::InstanceRename { new_name: name, .. }) = operation
     {
         (Tab::INSTANCES, if has_succeeded { name } else { "" })
-    } else if action.name == "remove" && tab != Tab::BACKUPS {
+    } else if tab == Tab::TRASH || (action.name == "remove" && tab != Tab::BACKUPS) {
         (tab, "")
     } else {
         (tab, object)

@@ -289,6 +289,13 @@ impl Source {
             .await
     }
 
+    pub(crate) async fn trash(&self) -> Result<Vec<muster_proto::v1::TrashEntryInfo>, Refusal> {
+        let request = muster_proto::v1::ListTrashRequest {};
+        Ok(query(&self.master, request, async |master, it| master.queries().list_trash(it).await)
+            .await?
+            .entries)
+    }
+
     /// Returns a security group, and warnings about its counters.
     pub(crate) async fn security_group(
         &self,

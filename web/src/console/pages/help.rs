@@ -29,6 +29,7 @@ const PAGES: &[Embedded] = manual! {
     "boot" => "guests/boot",
     "console-pages" => "monitoring/web-console",
     "firewall" => "guests/firewall",
+    "trash" => "storage/trash",
     "hooks/policy" => "hooks/policy",
     "hooks/writing" => "hooks/writing",
     "images" => "guests/images",

@@ -31,6 +31,7 @@ mod remotes;
 mod routes;
 mod search;
 mod silences;
+mod trash;
 mod usage;
 
 pub(crate) use self::routes::Pages;

@@ -46,6 +46,7 @@ fn by_code(code: VerifyCode) -> Fix {
         | Code::InstanceStandby
         | Code::InstanceUpload
         | Code::InstanceVerify => Fix::Open(Tab::BACKUPS),
+        Code::NodeTrash => Fix::Open(Tab::TRASH),
         Code::InstanceFirewall => Fix::Open(Tab::FIREWALL),
         Code::ClusterImage => Fix::Open(Tab::IMAGES),
         Code::ClusterRecovery | Code::ClusterRoll | Code::ClusterWatcher | Code::NodeRecovery => {

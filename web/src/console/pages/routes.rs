@@ -88,6 +88,7 @@ fn route<'a>(visit: &'a PageRequest, path: &'a [&'a str]) -> BoxFuture<'a, Resul
         ["nodes", name] => nodes::page(visit, name).boxed(),
         ["networks"] => networks::list(visit).boxed(),
         ["networks", name] => networks::page(visit, name).boxed(),
+        ["trash"] => super::trash::list(visit).boxed(),
         ["firewall"] => firewall::list(visit).boxed(),
         ["firewall", name] => firewall::page(visit, name).boxed(),
         ["pools"] => pools::list(visit).map(Ok).boxed(),

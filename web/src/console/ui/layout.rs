@@ -27,6 +27,7 @@ impl Tab {
     pub(crate) const INSTANCES: Tab = Tab { title: "Instances", path: "/console/instances" };
     pub(crate) const NODES: Tab = Tab { title: "Nodes", path: "/console/nodes" };
     pub(crate) const NETWORKS: Tab = Tab { title: "Networks", path: "/console/networks" };
+    pub(crate) const TRASH: Tab = Tab { title: "Trash", path: "/console/trash" };
     pub(crate) const FIREWALL: Tab = Tab { title: "Firewall", path: "/console/firewall" };
     pub(crate) const POOLS: Tab = Tab { title: "Storage", path: "/console/pools" };
     pub(crate) const IMAGES: Tab = Tab { title: "Images", path: "/console/images" };
@@ -61,6 +62,7 @@ impl Tab {
             Tab::NODES => "nodes",
             Tab::NETWORKS => "networks",
             Tab::FIREWALL => "firewall",
+            Tab::TRASH => "trash",
             Tab::POOLS => "pools",
             Tab::IMAGES => "images",
             Tab::BACKUPS => "instance-backups",
@@ -87,7 +89,7 @@ impl Tab {
     }
 }
 
-const NAVIGATION: [Tab; 17] = [
+const NAVIGATION: [Tab; 18] = [
     Tab::OVERVIEW,
     Tab::PROBLEMS,
     Tab::INSTANCES,
@@ -97,6 +99,7 @@ const NAVIGATION: [Tab; 17] = [
     Tab::POOLS,
     Tab::IMAGES,
     Tab::BACKUPS,
+    Tab::TRASH,
     Tab::BALANCE,
     Tab::MAINTENANCE,
     Tab::JOBS,

@@ -6,7 +6,7 @@ use super::{EffectKind, JobEffect};
 use crate::{
     calls::{
         BackupCall, BackupImage, Call, CopyEndpoint, GanetiCall, HostCall, MasterCall, MirrorCall, NodeCall,
-        OffsiteCall, RemoteTask, Sync, VolumeCall,
+        OffsiteCall, RemoteTask, Sync, TrashCall, VolumeCall,
     },
     names::{GenerationName, InstanceName, NodeName},
     offsite::RemoteAccess,
@@ -131,6 +131,18 @@ fn of_node<'a>(call: &'a Call, node: &'a NodeName, inner: &'a NodeCall) -> Vec<A
         NodeCall::Volume(inner) => return of_volume(call, node, inner),
         NodeCall::Backup(inner) => return of_backup(call, inner),
         NodeCall::Ganeti(inner) => return of_ganeti(call, node, inner),
+        // The deletions that it concerns have the effect.
+        NodeCall::Trash(TrashCall::Keep { .. }) => Action::Support(call),
+        NodeCall::Trash(TrashCall::Reclaim { data }) => {
+            let volumes = data.volumes.iter().map(|volume| End::Volume(volume.name));
+            let exports = data.exports.iter().map(|export| End::Export(*export));
+            let generations = data.generations.iter().map(|it| End::Generation(it.directory, &it.name));
+            return volumes
+                .chain(exports)
+                .chain(generations)
+                .map(|end| Action::Copy(End::Outside, end))
+                .collect();
+        }
     };
     vec![action]
 }

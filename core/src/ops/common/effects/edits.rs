@@ -16,12 +16,25 @@ pub(super) fn effects(cluster: &Cluster, plan: &Plan) -> Vec<JobEffect> {
         if let Edit::Offsite { change: OffsiteChange::RemotePut(remote) } = edit {
             effects.extend(new_destination(cluster, remote));
         }
+        if let Edit::TrashRemove { entry } = edit {
+            effects.extend(purge(cluster, plan, *entry));
+        }
         let Some((kind, text)) = classify(cluster, plan, edit) else { continue };
         if effects.iter().all(|it| it.text != text) {
             effects.push(JobEffect::new(kind, text));
         }
     }
     effects
+}
+
+/// Announces the end of an entry of the trash, unless the plan restores it.
+fn purge(cluster: &Cluster, plan: &Plan, entry: uuid::Uuid) -> Option<JobEffect> {
+    let data = DataLocation::of_trash(cluster, cluster.trash.get(&entry)?);
+    if plan.origin.as_deref() == Some(&data) {
+        return None;
+    }
+    let effect = JobEffect::new(EffectKind::DestroyData, format!("destroy {}", data.text()));
+    Some(JobEffect { source: Some(data), ..effect })
 }
 
 /// Announces a remote that the cluster could not write to before.
@@ -62,6 +75,9 @@ fn classify(cluster: &Cluster, plan: &Plan, edit: &Edit) -> Option<(EffectKind, 
         | Edit::BackupsDeleted { .. }
         | Edit::CleanupPut { .. }
         | Edit::CleanupRemove { .. }
+        | Edit::TrashPut { .. }
+        | Edit::TrashMove { .. }
+        | Edit::TrashRemove { .. }
         | Edit::SecurityGroupPut { .. }
         | Edit::SecurityGroupRemove { .. }
         | Edit::TagsChange { object: Tagged::Instance(_), .. } => return None,
@@ -133,6 +149,7 @@ fn offsite(change: &OffsiteChange) -> Option<String> {
         | OffsiteChange::InstanceFailure(..)
         | OffsiteChange::RemoteFailure(..)
         | OffsiteChange::AwaitsStart(..)
+        | OffsiteChange::HistoryPut(_)
         | OffsiteChange::HistoryRemove(_) => None,
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
-    model::{Cluster, Export, Instance},
+    model::{Cluster, Export, Instance, TrashEntry},
     names::{InstanceName, NodeName, OsName},
     offsite::RemoteAccess,
 };
@@ -38,6 +38,8 @@ pub enum DataKind {
     Notification,
     /// The client that reads files from a backup.
     Client,
+    /// An entry of the trash.
+    Trash,
 }
 
 /// A place that holds data. Fields that do not apply, or are not known, are empty.
@@ -113,6 +115,15 @@ impl DataLocation {
         }
     }
 
+    /// Describes an entry of the trash, with the tags that its owner had.
+    pub(in crate::ops) fn of_trash(cluster: &Cluster, entry: &TrashEntry) -> Self {
+        let owner = match entry.saved() {
+            Some(saved) => Self::of_instance(DataKind::Trash, cluster, &saved.instance, &entry.node),
+            None => Self::of_backup(cluster, &entry.backups()[0]),
+        };
+        DataLocation { kind: DataKind::Trash, name: Some(entry.id()), generation: None, ..owner }
+    }
+
     /// Returns the same data on a remote.
     pub(in crate::ops) fn on_remote(self, remote: &RemoteAccess) -> Self {
         let address = Some(String::from(remote.location.clone()));
@@ -137,6 +148,7 @@ impl DataLocation {
             (DataKind::Upload, _) => "an uploaded file".to_owned(),
             (DataKind::Image, _) => format!("image {name}"),
             (DataKind::Volume, _) => format!("volume {name}"),
+            (DataKind::Trash, _) => format!("trash entry {name}"),
             (DataKind::Client, _) => "the caller".to_owned(),
             (DataKind::Drill, _) => "a temporary guest".to_owned(),
             (DataKind::Configuration, _) => "the configuration".to_owned(),

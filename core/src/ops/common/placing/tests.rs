@@ -55,6 +55,7 @@ fn a_moving_instance_counts_on_both_nodes_until_its_job_ends() {
         facts,
         disk_mib: Some(1 << 20),
         lacks_shared_storage: false,
+        is_too_full_for_trash: false,
         lacks_firewall: Default::default(),
         pools: Default::default(),
     });

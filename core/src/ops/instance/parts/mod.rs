@@ -2,7 +2,7 @@
 
 pub(crate) mod disk_limits;
 pub(crate) mod disks;
-pub(super) mod draft;
+pub(crate) mod draft;
 pub(crate) mod hotplug;
 pub(super) mod install;
 pub(crate) mod nics;

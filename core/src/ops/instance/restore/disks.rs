@@ -111,6 +111,7 @@ impl Draft<'_> {
             self.renew_disk(index);
             let disk = &mut self.instance.disks[index];
             disk.set_size(saved.size_mib);
+            disk.was_recreated &= saved.is_blank;
             disk.origin = saved.id.or(disk.origin).filter(|origin| *origin != disk.id);
         }
         Ok(fates)

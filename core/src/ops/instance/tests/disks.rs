@@ -88,7 +88,14 @@ fn a_removed_disk_is_unplugged_and_closed_first_and_deleted_after_the_commit() {
     let (op, cluster) = (disks("mail1", &["add:size=8", "sdb:remove"]), examples::in_sync("mail1"));
     let (steps, cleanups) = calls(&op, &cluster);
     assert_eq!(steps[..2], ["node2: unplug disk sdb of mail1", "node2: close disk sdb of mail1"]);
-    assert_eq!(cleanups, ["node2: remove disk sdb of mail1", "node3: remove disk sdb of mail1"]);
+    assert_eq!(
+        cleanups,
+        [
+            "node2: remove disk sdb of mail1",
+            "node3: remove disk sdb of mail1",
+            "node2: move the data to the trash"
+        ]
+    );
     assert!(matches!(plan(&op, &cluster).steps[1].undo(), Some(Call::Node(_, NodeCall::DiskOpen { .. }))));
 }
 

@@ -184,6 +184,7 @@ fn a_reinstallation_uses_and_stores_its_os_parameters() {
     let calls: Vec<Call> = plan(&op, &cluster).steps.into_iter().map(|step| step.call).collect();
     let [
         Call::Node(_, NodeCall::OsVerify { .. }),
+        Call::Node(_, NodeCall::DiskCreate { .. }),
         Call::Node(_, NodeCall::OsCreate { guest, context, .. }),
         ..,
     ] = &calls[..]

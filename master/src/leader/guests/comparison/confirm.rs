@@ -8,7 +8,7 @@ use std::{
 use muster_core::{
     calls::{Call, NodeCall},
     comparison::Verdict,
-    engine::{Input, ReplicaLoss},
+    engine::{Input, ReplicaLoss, TrashNews},
     model::{CopyState, Unconfirmed},
 };
 use muster_host::tasks;
@@ -49,7 +49,8 @@ pub(crate) async fn confirm_now(handle: &ClusterHandle) -> Result<(), Status> {
     if handle.cluster()?.unconfirmed.is_empty() {
         return Ok(());
     }
-    let (parts, losses) = agreed(&Survey::take(handle, Scope::Unconfirmed).await?);
+    let survey = Survey::take(handle, Scope::Unconfirmed).await?;
+    let (parts, losses) = agreed(&survey);
     if parts.is_empty() {
         return Ok(());
     }
@@ -58,8 +59,28 @@ pub(crate) async fn confirm_now(handle: &ClusterHandle) -> Result<(), Status> {
         "the nodes confirm parts of the restored configuration"
     );
     handle.answer(Input::ReplicasLost(losses)).await;
+    handle.answer(Input::Trash(TrashNews { reused: reused_trash(&survey), freed: Vec::new() })).await;
     handle.answer(Input::Confirmed(parts)).await;
     handle.ask(|reply| Command::Write(Batch::default(), Box::new(move || reply(())))).await
+}
+
+/// Lists the entries of the trash that a lost commit has restored. A volume in the trash has no label, so one that has is in use.
+fn reused_trash(Survey { cluster, reports, .. }: &Survey) -> Vec<uuid::Uuid> {
+    let mut reused = Vec::new();
+    for entry in cluster.trash.values() {
+        let is_unconfirmed =
+            cluster.deletions_of(entry).any(|(id, _)| cluster.unconfirmed.cleanups.contains(id));
+        let is_labelled = |volume: uuid::Uuid| {
+            reports
+                .answered
+                .values()
+                .any(|report| report.labels.get(&volume).is_some_and(|label| label.owner.is_some()))
+        };
+        if is_unconfirmed && entry.disks().any(|disk| is_labelled(disk.volume.name)) {
+            reused.push(entry.uuid);
+        }
+    }
+    reused
 }
 
 fn agreed(survey: &Survey) -> (Unconfirmed, Vec<ReplicaLoss>) {

@@ -42,6 +42,7 @@ pub(crate) fn check(
 ) -> Findings {
     let mut findings = Findings::default();
     cluster_findings(term, cluster, &mut findings);
+    super::trash::trash_findings(cluster, &mut findings);
     credential_findings(term, cluster, wall_clock_ms(), &mut findings);
     task_findings(&cluster.master, "master", &task_states(), &mut findings);
     watcher_findings(cluster, term.watcher.paused_for(), &mut findings);

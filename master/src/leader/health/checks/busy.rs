@@ -9,6 +9,7 @@
 use std::{collections::BTreeSet, iter::once, sync::Arc};
 
 use muster_core::{
+    calls::{Call, NodeCall},
     devices::{NICS_MAX, VOLUMES_MAX},
     engine::{Job, Stage},
     locks::{LockName, Locks},
@@ -57,6 +58,14 @@ impl Busy {
         let begun = |job: &Arc<Job>| at(job) != At::Beginning && !done.contains(&job.id());
         let present = view.jobs().into_iter().map(|view| view.job).filter(begun);
         self.add(present.chain(finished));
+        // They are no orphans, and neither are those of an entry that has just ended.
+        let deletions = [before, after].into_iter().flat_map(|cluster| cluster.cleanups.values());
+        for cleanup in deletions.filter(|cleanup| cleanup.trash.is_some()) {
+            self.files.extend(cleanup.call.file().map(|uuid| uuid.to_string()));
+            if let Call::Node(_, NodeCall::DiskRemove { disk }) = &cleanup.call {
+                self.files.insert(disk.id().to_string());
+            }
+        }
         for (one, other) in [(before, after), (after, before)] {
             let changed = |instance: &&Instance| other.instances.get(&instance.name) != Some(*instance);
             for instance in one.instances.values().filter(changed) {

@@ -72,7 +72,7 @@ pub(super) fn file_findings(
     }
     if let Some(text) = listed(
         "files that do not belong to this cluster",
-        state.unknown_files.iter().filter(|name| !others.contains(*name)),
+        state.unknown_files.iter().filter(|name| !others.contains(*name) && !busy.has_file(name)),
     ) {
         findings.warning("node", &node.name, VerifyCode::NodeOrphan, text);
     }

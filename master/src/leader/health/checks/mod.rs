@@ -36,6 +36,7 @@ mod pools;
 mod recovery;
 mod space;
 mod tasks;
+mod trash;
 mod versions;
 
 pub(crate) use self::{

@@ -231,8 +231,10 @@ impl Answer<'_> {
     }
 
     fn orphans(&self, known: &BTreeSet<String>, busy: &Busy, findings: &mut Findings) {
-        let is_busy =
-            |id: &str| id.split('.').any(|part| Uuid::try_parse(part).is_ok() && busy.has_file(part));
+        let is_busy = |id: &str| {
+            busy.has_file(id)
+                || id.split('.').any(|part| Uuid::try_parse(part).is_ok() && busy.has_file(part))
+        };
         let orphans =
             self.report.volumes.iter().filter(|it| it.marked && !known.contains(&it.id) && !is_busy(&it.id));
         if let Some(text) = listed(

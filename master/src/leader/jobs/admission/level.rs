@@ -18,12 +18,8 @@ use tonic::Status;
 use super::subject::Subject;
 use crate::leader::state::LeaderState;
 
-pub(super) fn is_current(term: &LeaderState) -> bool {
-    term.candidate.level.get() == Level::CURRENT
-}
-
 pub(super) fn check(term: &LeaderState, subject: &Subject<'_>) -> Result<(), Status> {
-    if is_current(term) {
+    if term.candidate.level.get() == Level::CURRENT {
         return Ok(());
     }
     let words = Vocabulary::new_words();
@@ -59,6 +55,7 @@ mod tests {
 
     fn plans() -> impl Iterator<Item = (Op, Plan)> {
         all_examples().into_iter().filter_map(|(cluster, context, op)| {
+            let cluster = muster_core::model::Cluster { is_upgrading: true, ..cluster };
             let given = CheckInput {
                 cluster: &cluster,
                 context: &context,

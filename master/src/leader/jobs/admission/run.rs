@@ -68,7 +68,6 @@ async fn gather(term: &LeaderState, subject: &Subject<'_>) -> Result<AdmissionFa
         unfit_nodes: placement::unfit_nodes(term, subject).await?,
         pending: term.pending(subject.op),
         node_facts: term.facts_for(subject.op),
-        has_current_level: level::is_current(term),
     })
 }
 

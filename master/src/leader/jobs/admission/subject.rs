@@ -30,16 +30,12 @@ impl<'a> Subject<'a> {
         op: &'a Op,
         patience: Patience,
     ) -> Self {
-        let context = &SubmitContext {
-            seed: Uuid::new_v4(),
-            now_ms: wall_clock_ms(),
-            repair: repair(&term.handle, op),
-            has_current_level: super::level::is_current(term),
-            ..SubmitContext::default()
-        };
-        let (local, undone) = (term.handle.nodes.local(), term.handle.view.queue_rules().undone);
-        let given = CheckInput { cluster, context, local: local.name(), undone: &undone, hosts: Some(hosts) };
-        Subject { cluster, op, preview: Preview::of(op, given), patience }
+        Subject {
+            cluster,
+            op,
+            preview: preview(term, cluster, hosts, op, SubmitContext::default()),
+            patience,
+        }
     }
 
     pub(super) fn plan(&self) -> Option<&Plan> {
@@ -57,15 +53,36 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// Returns the effects that an operation would have now. It asks no node.
-pub(crate) fn effects(term: &LeaderState, op: &Op) -> Result<EffectSummary, Status> {
+fn preview(
+    term: &LeaderState,
+    cluster: &Cluster,
+    hosts: &Hosts,
+    op: &Op,
+    context: SubmitContext,
+) -> Result<Preview, Refusal> {
+    let context = &SubmitContext {
+        seed: Uuid::new_v4(),
+        now_ms: wall_clock_ms(),
+        repair: repair(&term.handle, op),
+        ..context
+    };
+    let (local, undone) = (term.handle.nodes.local(), term.handle.view.queue_rules().undone);
+    Preview::of(op, CheckInput { cluster, context, local: local.name(), undone: &undone, hosts: Some(hosts) })
+}
+
+/// Returns the effects that an operation would have now, and its lines about the trash. It asks no node.
+pub(crate) fn effects(
+    term: &LeaderState,
+    op: &Op,
+    purges: bool,
+) -> Result<(EffectSummary, Vec<String>), Status> {
     let cluster = term.handle.cluster()?;
-    let subject = Subject::new(term, &cluster, &term.hosts(), op, Patience::NORMAL);
-    let preview = subject.preview.map_err(unmet)?;
+    let context = SubmitContext { purges, ..SubmitContext::default() };
+    let preview = preview(term, &cluster, &term.hosts(), op, context).map_err(unmet)?;
     let plan = preview
         .plan()
         .ok_or_else(|| Status::unavailable("its effects depend on the nodes that placement chooses"))?;
-    Ok(JobEffects::of(&cluster, plan).summary())
+    Ok((JobEffects::of(&cluster, plan).summary(), plan.trash.lines.clone()))
 }
 
 /// Returns the failed undos of the job that a repair names.

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use muster_core::params::RebootBehavior;
 use muster_core::spec::GuestSpec;
 use muster_host::{error_chain, lock};
 use tokio::{
@@ -229,6 +230,10 @@ impl Guest {
     /// The guest is to start anew when it has shut down, whatever becomes of this daemon.
     pub(crate) fn begin_reboot(&self) -> io::Result<()> {
         fs::write(&self.files.rebooting, b"")
+    }
+
+    pub(crate) fn exits_on_reboot(&self) -> bool {
+        self.spec().is_some_and(|spec| spec.hv.reboot_behavior == RebootBehavior::Exit)
     }
 
     /// The guest is to start anew once, if it shuts down within this time and this daemon still runs.

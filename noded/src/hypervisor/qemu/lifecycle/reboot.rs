@@ -39,17 +39,13 @@ const FIRMWARE_QUIET: Duration = Duration::from_secs(5);
 /// Bounds that wait for a guest that keeps resetting.
 const FIRMWARE_LIMIT: Duration = Duration::from_secs(20);
 
-pub(super) fn exits_on_reboot(guest: &Guest) -> bool {
-    guest.spec().is_some_and(|spec| spec.hv.reboot_behavior == RebootBehavior::Exit)
-}
-
 fn set_action(behavior: RebootBehavior) -> Command {
     command::set_reboot_action(reboot_action(behavior))
 }
 
 /// Restores the action of `reboot_behavior=exit`, which a reboot may have left suspended.
 pub(crate) async fn restore_action(guest: &Guest, client: &Qmp) -> Result<(), QmpError> {
-    if exits_on_reboot(guest) {
+    if guest.exits_on_reboot() {
         client.run(set_action(RebootBehavior::Exit)).await?;
     }
     Ok(())
@@ -63,7 +59,7 @@ pub(crate) async fn reboot(guest: &Guest, limit: Duration, cancel: &Cancel) -> R
         () = cancel.told() => return Err(HypervisorError::Cancelled(instance)),
     };
     let rebooting = async {
-        if !exits_on_reboot(guest) {
+        if !guest.exits_on_reboot() {
             return restart(guest, &client, limit).await;
         }
         ask(guest, &client, set_action(RebootBehavior::Reboot)).await?;

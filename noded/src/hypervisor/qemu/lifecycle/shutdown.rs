@@ -5,7 +5,6 @@ use std::{convert::Infallible, sync::atomic::Ordering, time::Duration};
 
 use tokio::time::{sleep, timeout};
 
-use super::reboot;
 use crate::{
     hypervisor::{
         GuestEnd, HypervisorError, IoError,
@@ -91,7 +90,7 @@ pub(crate) async fn without_force(guest: &Guest, limit: Duration) -> Result<(), 
     }
     // The request cannot be taken back, and nothing else restarts a guest that has shut down. With
     // `reboot_behavior=exit`, the reset would only shut it down again.
-    if !reboot::exits_on_reboot(guest) {
+    if !guest.exits_on_reboot() {
         guest.reboot_within(LATE_SHUTDOWN_LIMIT);
     }
     // It has just shut down, and QEMU is about to quit.

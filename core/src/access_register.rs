@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
-use super::{Grants, Key, Record, Token, User};
 use crate::{
+    access::{Grants, Key, Record, Secret, Subject, Token, User},
     certificates::ClientRole,
     edit::Edit,
     model::{Client, Cluster},
@@ -52,6 +52,22 @@ impl Item<'_> {
         };
         let (high, low) = Uuid::new_v5(&Uuid::nil(), text.as_bytes()).as_u64_pair();
         high ^ low
+    }
+}
+
+impl Token {
+    fn replace(&self, after: Token) -> [Edit; 2] {
+        let key = Key::Token(self.secret_sha256.0.clone());
+        [Edit::AccessRemove { key }, Edit::AccessPut { record: Box::new(Record::Token(after)) }]
+    }
+
+    pub(crate) fn suspend(&self) -> [Edit; 2] {
+        self.replace(Token { secret_sha256: self.suspended_hash(), ..self.clone() })
+    }
+
+    /// Makes it valid again, with whoever answers for it from now on as its creator.
+    pub(crate) fn resume(&self, creator: Option<Subject>) -> [Edit; 2] {
+        self.replace(Token { secret_sha256: Secret(self.hash().to_owned()), creator, ..self.clone() })
     }
 }
 
@@ -179,7 +195,7 @@ fn roles_up_to(highest: ClientRole) -> impl Iterator<Item = ClientRole> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{access::Secret, ops::examples};
+    use crate::ops::examples;
 
     #[test]
     fn only_what_was_lost_since_the_backup_is_withdrawn() {
