@@ -151,3 +151,21 @@ fn a_busy_instance_is_not_reported_as_matching() {
     cluster.ok("cluster reconcile idle").says(&["The configuration matches"]);
     cluster.ok("cluster reconcile").says(&["The rest of the configuration matches"]);
 }
+
+#[test]
+fn backups_that_a_lost_commit_took_out_of_the_trash_do_not_expire() {
+    let cluster = Cluster::up(2);
+    for name in ["rescued", "unwanted"] {
+        add(&cluster, &format!("-t file -n node2 --no-start {name}"));
+        cluster.ok(&format!("backup export -n node2 --incremental {name}"));
+        cluster.ok(&format!("backup remove -f --all {name}"));
+    }
+    back_up(&cluster);
+    cluster.ok("trash restore rescued");
+    restore(&cluster, || ());
+    all_answer(&cluster);
+    wait_for("the purge", || cluster.gnt("trash purge -f --all").status.success());
+    assert_eq!(crate::trash::entries(&cluster), ["rescued:backup"]);
+    cluster.ok("trash restore rescued");
+    cluster.ok("backup verify rescued");
+}

@@ -9,7 +9,7 @@ use muster_core::{
     calls::{Call, NodeCall},
     comparison::Verdict,
     engine::{Input, ReplicaLoss, TrashNews},
-    model::{CopyState, Unconfirmed},
+    model::{Cluster, CopyState, Part, Unconfirmed},
 };
 use muster_host::tasks;
 use tokio::time::sleep;
@@ -59,7 +59,9 @@ pub(crate) async fn confirm_now(handle: &ClusterHandle) -> Result<(), Status> {
         "the nodes confirm parts of the restored configuration"
     );
     handle.answer(Input::ReplicasLost(losses)).await;
-    handle.answer(Input::Trash(TrashNews { reused: reused_trash(&survey), freed: Vec::new() })).await;
+    let mut reused = reused_trash(&survey);
+    reused.extend(unrecorded_trash(handle, &survey.cluster, &parts).await);
+    handle.answer(Input::Trash(TrashNews { reused, freed: Vec::new() })).await;
     handle.answer(Input::Confirmed(parts)).await;
     handle.ask(|reply| Command::Write(Batch::default(), Box::new(move || reply(())))).await
 }
@@ -81,6 +83,27 @@ fn reused_trash(Survey { cluster, reports, .. }: &Survey) -> Vec<uuid::Uuid> {
         }
     }
     reused
+}
+
+/// Lists the entries of backups and snapshots that their node no longer has in its trash. Their data has no labels, so a lost
+/// commit may have restored them.
+async fn unrecorded_trash(
+    handle: &ClusterHandle,
+    cluster: &Cluster,
+    released: &Unconfirmed,
+) -> Vec<uuid::Uuid> {
+    let mut unrecorded = Vec::new();
+    for entry in cluster.trash.values().filter(|entry| matches!(entry.part(), None | Some(Part::Snapshot))) {
+        if !cluster.deletions_of(entry).any(|(id, _)| released.cleanups.contains(id)) {
+            continue;
+        }
+        let listed = async { handle.nodes.node(&entry.node)?.sync_trash(Vec::new()).await }.await;
+        let uuid = entry.uuid.to_string();
+        if !listed.is_ok_and(|listed| listed.kept.contains(&uuid) || listed.freed.contains(&uuid)) {
+            unrecorded.push(entry.uuid);
+        }
+    }
+    unrecorded
 }
 
 fn agreed(survey: &Survey) -> (Unconfirmed, Vec<ReplicaLoss>) {
