@@ -75,7 +75,7 @@ impl Token {
 #[derive(Debug, Default)]
 pub struct Withdrawal {
     pub edits: Vec<Edit>,
-    /// What they do, for people.
+    /// A description of each change, for people.
     pub lines: Vec<String>,
 }
 

@@ -10,7 +10,7 @@ use crate::{args::OperationFlags, output::explain::effect_lines};
 #[derive(Debug, Default)]
 pub(super) struct Forecast {
     effects: Vec<String>,
-    /// What the trash would keep, and what not.
+    /// The lines that say which data the trash would keep.
     trash: Vec<String>,
     /// Also true if the master cannot tell.
     pub(super) may_destroy_data: bool,

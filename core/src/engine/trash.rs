@@ -8,7 +8,7 @@ use crate::{
     model::{CleanupId, Cluster, TrashEntry},
 };
 
-/// What nodes have reported about entries.
+/// The nodes' reports about entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TrashNews {
     /// A node has deleted their data, because it needed the space.

@@ -1,4 +1,4 @@
-//! What goes to the trash, and how it comes back.
+//! Removals, and restores of each kind of entry.
 
 use super::{add, byte, entries, mark, newest};
 use crate::harness::cluster::{Cluster, wait_for};

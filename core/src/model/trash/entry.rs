@@ -76,7 +76,7 @@ pub struct SavedInstance {
     pub is_replica: bool,
     /// The disks that the job gave the instance.
     pub added_disks: Vec<Uuid>,
-    /// What the job deleted at once, such as `disk 1`.
+    /// The parts that the job deleted at once, such as `disk 1`.
     pub lost: Vec<String>,
     pub history: Option<BackupHistory>,
     /// The backups that a removed instance had on nodes.

@@ -10,7 +10,7 @@ pub struct PlannedTrash {
     pub entries: Vec<PlannedEntry>,
     /// Replaces the entries if a primary lacks a volume that they count on.
     pub fallback: Vec<PlannedEntry>,
-    /// What is kept and what is not, for a confirmation prompt.
+    /// The lines that say which data is kept, for a confirmation prompt.
     pub lines: Vec<String>,
     /// Set by the operation, for the rule that fills the trash.
     #[serde(skip)]

@@ -19,7 +19,7 @@ use crate::{
     storage::VolumeUse,
 };
 
-/// What the restore of an entry must lock. Locks are taken before the entry is read, so the master records this at the submission.
+/// The objects that a restore must lock. Locks are taken before the entry is read, so the master records them at the submission.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrashNeeds {
     nodes: Vec<NodeName>,
