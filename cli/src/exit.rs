@@ -73,7 +73,9 @@ impl From<muster_client::Error> for Failure {
         match error {
             muster_client::Error::Usage(why) => Failure::Usage(why),
             muster_client::Error::Unreachable(why) => Failure::Unreachable(why),
-            muster_client::Error::Refused(why) => Failure::Refused(why),
+            muster_client::Error::Refused(why) | muster_client::Error::Denied { message: why, .. } => {
+                Failure::Refused(why)
+            }
         }
     }
 }

@@ -28,7 +28,8 @@ use muster_proto::{
         login_service_client::LoginServiceClient, master_service_client::MasterServiceClient,
         notification_service_client::NotificationServiceClient, offsite_service_client::OffsiteServiceClient,
         operation_service_client::OperationServiceClient, ovf_service_client::OvfServiceClient,
-        placement_service_client::PlacementServiceClient, query_service_client::QueryServiceClient,
+        placement_service_client::PlacementServiceClient,
+        present_state_service_client::PresentStateServiceClient, query_service_client::QueryServiceClient,
         schedule_service_client::ScheduleServiceClient, summary_service_client::SummaryServiceClient,
         token_service_client::TokenServiceClient, watcher_service_client::WatcherServiceClient,
     },
@@ -386,6 +387,11 @@ impl Master {
     /// Asks what hook scripts did, and has one run again.
     pub fn hook_runs(&self) -> HookRunsServiceClient<Line> {
         HookRunsServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Shows the existing instances to hook scripts.
+    pub fn present_state(&self) -> PresentStateServiceClient<Line> {
+        PresentStateServiceClient::new(self.line()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// Brings the cluster's own hook set to the nodes.

@@ -3,7 +3,10 @@
 use std::error::Error as _;
 
 use muster_core::text::visible;
-use muster_proto::transport::{describe, is_not_the_master};
+use muster_proto::{
+    transport::{describe, hook_denial, is_not_the_master},
+    v1::HookObjection,
+};
 
 /// A failed request to the master.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -17,6 +20,9 @@ pub enum Error {
     /// The master said no.
     #[error("{0}")]
     Refused(String),
+    /// Hooks have denied a request that is no job.
+    #[error("{message}")]
+    Denied { message: String, objections: Vec<HookObjection> },
 }
 
 /// How the refusal of a caller who lacks the role begins.
@@ -44,6 +50,9 @@ impl From<tonic::Status> for Error {
         if is_not_the_master(&status) {
             return Error::Unreachable(message);
         }
+        if let Some(denial) = hook_denial(&status) {
+            return Error::Denied { message, objections: denial.objections };
+        }
         let kinds: [(Code, Kind, &str); 6] = [
             (Code::Unavailable, Error::Unreachable, "the master is not available: "),
             (Code::DeadlineExceeded, Error::Unreachable, "the master did not respond in time: "),
@@ -62,7 +71,7 @@ impl From<tonic::Status> for Error {
 
 #[cfg(test)]
 mod tests {
-    use muster_proto::transport::not_the_master;
+    use muster_proto::transport::{denied_by_hooks, not_the_master};
     use tonic::Status;
 
     use super::*;
@@ -89,6 +98,13 @@ mod tests {
             let error = Error::from(status.clone());
             assert!(is_right(&error) && !error.to_string().is_empty(), "{status:?}: {error:?}");
         }
+    }
+
+    #[test]
+    fn a_denial_by_hooks_is_no_missing_role() {
+        let error = Error::from(denied_by_hooks("denied by hooks".to_owned(), &[]));
+        assert_eq!(error, Error::Denied { message: "denied by hooks".to_owned(), objections: Vec::new() });
+        assert!(!error.is_permission_denied());
     }
 
     #[test]

@@ -78,6 +78,13 @@ fn allocator_name(what: &'static str, text: &str) -> Result<String, NameError> {
     label(what, if text == "." { BUILT_IN_ALLOCATOR } else { text })
 }
 
+/// Whether a text can be the name of a caller or of a caller's group.
+pub(crate) fn is_subject_name(name: &str) -> bool {
+    /// OpenID Connect allows a subject of this length.
+    const BYTES_MAX: usize = 255;
+    (1..=BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) && name.trim() == name
+}
+
 /// Whether a value is the keyword `none`, in any case.
 pub fn is_none(text: &str) -> bool {
     text.eq_ignore_ascii_case("none")

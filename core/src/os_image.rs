@@ -5,7 +5,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::names::OsName;
+use crate::{
+    names::{InstanceName, OsName},
+    tags::Tags,
+};
 
 /// Most images of the site.
 pub const IMAGES_MAX: usize = 256;
@@ -45,6 +48,11 @@ impl ImageFormat {
 pub struct Sha256Hex(String);
 
 impl Sha256Hex {
+    /// Returns the stand-in for the digest of a file that does not exist yet.
+    pub(crate) fn unknown() -> Self {
+        Sha256Hex("0".repeat(64))
+    }
+
     /// Parses 64 hexadecimal digits in either case.
     pub fn parse(text: &str) -> Option<Self> {
         (text.len() == 64 && text.bytes().all(|b| b.is_ascii_hexdigit()))
@@ -98,9 +106,25 @@ pub struct OsImage {
     /// The only project that may use it; `None` for an image of the site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<Uuid>,
+    /// `None` for an uploaded image, and for one that a release before 0.5.0 has captured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub captured_from: Option<Box<CapturedFrom>>,
+}
+
+/// The instance of whose disk an image was made, as it was then.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CapturedFrom {
+    pub instance: InstanceName,
+    pub uuid: Uuid,
+    pub tags: Tags,
 }
 
 impl OsImage {
+    /// Returns the digest of its file, which a capture does not know before its commit.
+    pub fn digest(&self) -> Option<&Sha256Hex> {
+        Some(&self.content.sha256).filter(|digest| **digest != Sha256Hex::unknown())
+    }
+
     /// Whether it goes into a CD-ROM drive, instead of onto a disk.
     pub fn is_iso(&self) -> bool {
         self.content.format == ImageFormat::Iso

@@ -7,13 +7,15 @@ mod effects;
 mod parameters;
 mod points;
 mod templates;
+#[cfg(test)]
+mod tests;
 mod titles;
 mod v2;
 
 use std::{
     borrow::Cow,
     collections::{BTreeMap, BTreeSet},
-    sync::LazyLock,
+    sync::{LazyLock, OnceLock},
 };
 
 use crate::{
@@ -22,7 +24,9 @@ use crate::{
     hooks::{DELAY_VARIABLE, HookPhase, HooksVersion},
     model::Cluster,
     names::nearest,
-    ops::{AFTER_VARIABLES, CheckInput, JobFacts, ObjectKind, Prepared, ROWS, all_examples, examples},
+    ops::{
+        AFTER_VARIABLES, CheckInput, HookRow, JobFacts, ObjectKind, Prepared, ROWS, examples, examples_of,
+    },
     params::Overrides,
 };
 
@@ -108,7 +112,7 @@ pub struct Reference {
 }
 
 /// Variables of every operation, of the daemon's making included: when they are there and what they are.
-const COMMON: [(&str, Presence, &str); 30] = [
+const COMMON: [(&str, Presence, &str); 31] = [
     (
         "CALLER_ADDRESS",
         Presence::Always,
@@ -176,6 +180,11 @@ const COMMON: [(&str, Presence, &str); 30] = [
         "OP_TARGET",
         Presence::Always,
         "the instance, node, cluster, group or network that the operation acts on",
+    ),
+    (
+        "PRESENT_STATE",
+        Presence::Sometimes,
+        "True if an existing instance is shown as a creation, by gnt-hooks audit or run --present",
     ),
     ("PROJECT", Presence::Always, "the project of the instance; empty if the job concerns none"),
     ("REPAIR", Presence::Always, "True if the master has submitted the job to mend a failure, else False"),
@@ -323,12 +332,23 @@ fn with_optional_variables(mut cluster: Cluster) -> Cluster {
 /// instances are there once more with their optional variables, where the operation can be done so.
 pub fn prepared_examples(version: HooksVersion, dry_run: bool) -> Vec<(&'static str, Prepared)> {
     let mut all = Vec::new();
+    for (index, row) in ROWS.iter().enumerate() {
+        all.extend(
+            prepared_examples_of(index, version, dry_run).into_iter().map(|prepared| (row.op_id, prepared)),
+        );
+    }
+    all
+}
+
+/// The same for the row with this index in the operations table.
+fn prepared_examples_of(index: usize, version: HooksVersion, dry_run: bool) -> Vec<Prepared> {
+    let row = &ROWS[index];
+    if row.prefix_in(version).is_none() {
+        return Vec::new();
+    }
+    let mut all = Vec::new();
     let caller = Caller::example();
-    for (mut cluster, context, op) in all_examples() {
-        let row = op.row();
-        if row.prefix_in(version).is_none() {
-            continue;
-        }
+    for (mut cluster, context, op) in examples_of(index) {
         cluster.hooks.version = version;
         let prepare = |cluster: &Cluster| {
             let given =
@@ -336,9 +356,9 @@ pub fn prepared_examples(version: HooksVersion, dry_run: bool) -> Vec<(&'static 
             let project = (row.object == ObjectKind::Instance).then_some("default");
             op.prepare(given, &JobFacts { dry_run, caller: Some(&caller), project, ..JobFacts::example(17) })
         };
-        all.push((row.op_id, prepare(&cluster).expect("an operation's own examples pass its check")));
+        all.push(prepare(&cluster).expect("an operation's own examples pass its check"));
         if row.object == ObjectKind::Instance {
-            all.extend(prepare(&with_optional_variables(cluster)).ok().map(|prepared| (row.op_id, prepared)));
+            all.extend(prepare(&with_optional_variables(cluster)).ok());
         }
     }
     all
@@ -362,31 +382,8 @@ impl Reference {
     }
 
     fn derive(version: HooksVersion) -> Self {
-        let mut examples: BTreeMap<&str, Vec<Prepared>> = BTreeMap::new();
-        for (op_id, prepared) in prepared_examples(version, false) {
-            examples.entry(op_id).or_default().push(prepared);
-        }
-        let mut operation = |row: &crate::ops::Row| {
-            let hooks = row.hooks_in(version)?;
-            let of_row = examples.remove(row.op_id)?;
-            Some(OperationHooks {
-                op_id: row.op_id,
-                op_code: hooks.op_code,
-                object: row.object.as_str(),
-                prefix: hooks.prefix,
-                has_pre: hooks.runs_in(HookPhase::Pre),
-                commands: row.command,
-                pre_on: hooks.pre_on.unwrap_or("no node"),
-                post_on: hooks.post_on,
-                own: own_variables(version, &of_row),
-                example: of_row.into_iter().next()?,
-            })
-        };
-        Reference {
-            version,
-            operations: ROWS.iter().filter_map(&mut operation).collect(),
-            points: points(version),
-        }
+        let operations = (0..ROWS.len()).filter_map(|index| OperationHooks::of(index, version));
+        Reference { version, operations: operations.cloned().collect(), points: points(version) }
     }
 
     /// The operation and the phase of a directory's name; `None` for one that no operation uses.
@@ -425,6 +422,43 @@ impl Default for Reference {
 }
 
 impl OperationHooks {
+    /// Describes the row with this index in the operations table, if it has hooks in that version.
+    fn of(index: usize, version: HooksVersion) -> Option<&'static Self> {
+        type Derived = [OnceLock<Option<OperationHooks>>; ROWS.len()];
+        static V1: Derived = [const { OnceLock::new() }; ROWS.len()];
+        static V2: Derived = [const { OnceLock::new() }; ROWS.len()];
+        let derived = match version {
+            HooksVersion::V1 => &V1[index],
+            HooksVersion::V2 => &V2[index],
+        };
+        derived.get_or_init(|| OperationHooks::derive(index, version)).as_ref()
+    }
+
+    fn derive(index: usize, version: HooksVersion) -> Option<Self> {
+        let row = &ROWS[index];
+        let hooks = row.hooks_in(version)?;
+        let examples = prepared_examples_of(index, version, false);
+        Some(OperationHooks {
+            op_id: row.op_id,
+            op_code: hooks.op_code,
+            object: row.object.as_str(),
+            prefix: hooks.prefix,
+            has_pre: hooks.runs_in(HookPhase::Pre),
+            commands: row.command,
+            pre_on: hooks.pre_on.unwrap_or("no node"),
+            post_on: hooks.post_on,
+            own: own_variables(version, &examples),
+            example: examples.into_iter().next()?,
+        })
+    }
+
+    /// Finds the operation that has this pre directory. Unlike [`Reference::of`], it plans no other operation's examples.
+    pub(crate) fn of_pre_directory(version: HooksVersion, name: &str) -> Option<&'static Self> {
+        let has_it =
+            |hooks: HookRow| hooks.runs_in(HookPhase::Pre) && HookPhase::Pre.directory(hooks.prefix) == name;
+        OperationHooks::of(ROWS.iter().position(|row| row.hooks_in(version).is_some_and(has_it))?, version)
+    }
+
     /// The phases that have a directory.
     pub fn phases(&self) -> Vec<HookPhase> {
         let pre = self.has_pre.then_some(HookPhase::Pre);
@@ -461,139 +495,5 @@ impl OperationHooks {
     pub fn nearest_variable(&self, name: &str) -> Option<&'static str> {
         let known = self.own.iter().map(|variable| variable.name);
         nearest(name, known.chain(COMMON.iter().map(|(common, ..)| *common)))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{hooks::Env, ops::used_directories};
-
-    /// What a script sees of an example in a phase, in the widest case.
-    fn exported(version: HooksVersion, phase: HookPhase) -> Vec<(&'static str, Env)> {
-        let all = prepared_examples(version, true).into_iter();
-        all.map(|(op_id, prepared)| {
-            let env = prepared.env_in(phase).on_node("node1", Some("/d")).for_script(1);
-            (op_id, env.set(crate::hooks::OPERATION_VARIABLE, "/o").set(crate::hooks::DELAY_VARIABLE, "1"))
-        })
-        .collect()
-    }
-
-    #[test]
-    fn e1_every_variable_and_every_directory_is_described() {
-        let mut unused: BTreeSet<&str> = MEANINGS.iter().chain(v2::MEANINGS).map(|(name, _)| *name).collect();
-        for version in HooksVersion::ALL {
-            let reference = Reference::new(version);
-            let prefixes: Vec<&str> = ROWS.iter().filter_map(|row| row.prefix_in(version)).collect();
-            let described: Vec<&str> =
-                reference.operations.iter().map(|operation| operation.prefix).collect();
-            assert_eq!(described, prefixes);
-            for directory in used_directories(version) {
-                assert!(reference.of_directory(&directory).is_some(), "{directory}");
-            }
-            for phase in [HookPhase::Pre, HookPhase::Post] {
-                for (op_id, env) in exported(version, phase) {
-                    let operation =
-                        reference.operations.iter().find(|operation| operation.op_id == op_id).unwrap();
-                    for (name, _) in env.iter() {
-                        assert!(
-                            operation.presence(phase, name).is_some(),
-                            "{name} of {op_id}, version {version}"
-                        );
-                        unused.remove(&*described_name(name));
-                    }
-                    let always =
-                        operation.own.iter().filter(|variable| variable.presence == Presence::Always);
-                    for name in
-                        always.map(|variable| variable.name).chain(COMMON.iter().map(|common| common.0))
-                    {
-                        assert!(env.get(name).is_some(), "{name} of {op_id}, version {version}");
-                    }
-                }
-            }
-        }
-        assert!(unused.is_empty(), "described, and set by no operation: {unused:?}");
-    }
-
-    #[test]
-    fn e2_what_may_be_absent() {
-        let sometimes = |variable: &&Variable| variable.presence == Presence::Sometimes;
-        for version in HooksVersion::ALL {
-            let reference = Reference::new(version);
-            let operations = reference.operations.iter();
-            let names: BTreeSet<&str> =
-                operations.flat_map(|op| op.own.iter().filter(sometimes)).map(|v| v.name).collect();
-            let plain = names.into_iter().filter(|name| !is_one_of_many(name));
-            let right: &[&str] = match version {
-                HooksVersion::V1 => &[
-                    "FORCE",
-                    "IGNORE_CONSISTENCY",
-                    "INSTANCE_IP",
-                    "SRC_IMAGE",
-                    "SRC_INSTANCE",
-                    "SRC_NODE",
-                    "SRC_PATH",
-                    "SRC_SNAPSHOT",
-                ],
-                HooksVersion::V2 => &[
-                    "INSTANCE_IP",
-                    "SRC_IMAGE",
-                    "SRC_IMAGES",
-                    "SRC_INSTANCE",
-                    "SRC_NODE",
-                    "SRC_PATH",
-                    "SRC_SNAPSHOT",
-                ],
-            };
-            assert_eq!(plain.collect::<Vec<_>>(), right);
-        }
-        let common = COMMON.iter().filter(|common| common.1 == Presence::Sometimes).map(|common| common.0);
-        assert_eq!(common.collect::<Vec<_>>(), ["DRY_RUN", "HOOKS_DELAY_S"]);
-    }
-
-    #[test]
-    fn look_ups() {
-        let reference = Reference::new(HooksVersion::V1);
-        let (operation, phase) = reference.of_directory("instance-start-post.d").unwrap();
-        assert_eq!((operation.op_id, phase), ("OP_INSTANCE_START", HookPhase::Post));
-        assert_eq!(operation.presence(phase, "FORCE"), Some(Presence::Sometimes));
-        assert_eq!(operation.presence(phase, "HOST_NAME"), Some(Presence::Always));
-        assert_eq!(operation.presence(phase, "NODE_NAME"), None);
-        assert_eq!(operation.presence(phase, "POST_INSTANCE_NAME"), None);
-        assert_eq!(operation.nearest_variable("INSTANCE_NMAE"), Some("INSTANCE_NAME"));
-        assert_eq!(reference.setters("NODE_NAME"), ["OP_ADD_NODE", "OP_REMOVE_NODE", "OP_NODE_RECOVER"]);
-        assert!(reference.of_directory("instance-stop-pre.d").is_none());
-    }
-
-    #[test]
-    fn look_ups_in_version_2() {
-        let reference = Reference::new(HooksVersion::V2);
-        let (operation, phase) = reference.of_directory("instance-stop-post.d").unwrap();
-        assert_eq!((operation.op_id, phase), ("OP_INSTANCE_SHUTDOWN", HookPhase::Post));
-        assert_eq!(operation.presence(phase, "POST_INSTANCE_NAME"), Some(Presence::Always));
-        assert_eq!(operation.presence(HookPhase::Pre, "POST_INSTANCE_NAME"), None);
-        assert_eq!(operation.presence(phase, "INSTANCE_NIC7_MAC"), Some(Presence::Sometimes));
-        assert_eq!(operation.presence(phase, "POST_INSTANCE_DISK0_SIZE"), Some(Presence::Sometimes));
-        assert_eq!(operation.presence(phase, "INSTANCE_DISK_SIZE"), None);
-        assert_eq!(operation.presence(phase, "INSTANCE_NIC1_NAME"), Some(Presence::Sometimes));
-        assert_eq!(operation.presence(phase, "POST_INSTANCE_HV_cpu_type"), Some(Presence::Always));
-        assert_eq!(operation.presence(phase, "INSTANCE_HV_kvm_path"), Some(Presence::Sometimes));
-        assert_eq!(operation.presence(phase, "INSTANCE_HV_cpu_typo"), None);
-        assert_eq!(reference.setters("INSTANCE_NIC0_IP").first(), Some(&"OP_INSTANCE_ADD"));
-        assert!(reference.of_directory("cluster-init-pre.d").is_none());
-    }
-
-    #[test]
-    fn described_names() {
-        for (name, right) in [
-            ("INSTANCE_NIC0_IP", "INSTANCE_NICn_IP"),
-            ("INSTANCE_NIC12_NETWORK_NAME", "INSTANCE_NICn_NETWORK_NAME"),
-            ("INSTANCE_DISK0_SIZE", "INSTANCE_DISKn_SIZE"),
-            ("INSTANCE_DISK_SIZE", "INSTANCE_DISK_SIZE"),
-            ("INSTANCE_NIC_COUNT", "INSTANCE_NIC_COUNT"),
-            ("INSTANCE_NIC0", "INSTANCE_NIC0"),
-        ] {
-            assert_eq!(described_name(name), right);
-        }
     }
 }

@@ -73,6 +73,8 @@ codes! {
         "Correct what the script reports, then run gnt-cluster verify.";
     ClusterWatcher = "ECLUSTERWATCHER", "Automatic restarts paused",
         "End the pause when your work is done.";
+    GuardAudit = "EGUARDAUDIT", "Finding of the guards' audit",
+        "Change the instance or the script. The next audit closes the problem, and an admin can run it with gnt-hooks audit.";
     HookSet = "EHOOKSET", "Hook set not distributed",
         "Correct the master's hook source, then run gnt-hooks sync.";
     InstanceBackup = "EINSTANCEBACKUP", "Failed or missed backup",
@@ -103,6 +105,10 @@ codes! {
         "Run gnt-cluster reconcile to see how the nodes differ, and to adopt their state.";
     InstanceWrongNode = "EINSTANCEWRONGNODE", "Guest on the wrong node",
         "The master kills the older generation. If it stays, run gnt-cluster reconcile.";
+    JobApproval = "EJOBAPPROVAL", "Job waits for an approval",
+        "Read the job's effects, and run gnt-job approve or gnt-job reject, or decide on its page in the console.";
+    HookPost = "EHOOKPOST", "Post hooks of effects have not run",
+        "Remove the cause, and run gnt-hooks post repeat. Or bring the outside record up to date, and run gnt-hooks post dismiss.";
     NodeCertificate = "ENODECERT", "Node certificate",
         "Renew it. A node that can no longer connect must be added again.";
     NodeCopy = "ENODECOPY", "Master candidate out of date",

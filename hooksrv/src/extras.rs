@@ -32,6 +32,8 @@ pub struct Extras {
     pub effects: Vec<GlobalRequest>,
     /// The operation's own directory does not run.
     pub only_global: bool,
+    /// The operation's own directory includes the copies from former masters: this node is the master's (hook rule C2).
+    pub with_copies: bool,
     /// Contents of files by the variable, without prefix, that names them.
     pub files: BTreeMap<String, String>,
 }
@@ -74,6 +76,7 @@ impl Budget {
             stderr: Captured::default(),
             notes: Vec::new(),
             same_as: None,
+            origin: None,
         }
     }
 }

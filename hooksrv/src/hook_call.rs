@@ -63,7 +63,7 @@ pub(crate) async fn look_up(
     }
     Ok(match supervisors.runner().plan(&request).await.result_or_scripts() {
         Ok(result) => HookCall::Answered(Box::new(CallStream::answered(result))),
-        Err(plan) => HookCall::New(Box::new(NewRun { call, plan, request })),
+        Err(plan) => HookCall::New(Box::new(NewRun { call, plan: *plan, request })),
     })
 }
 

@@ -1,9 +1,11 @@
-//! Runs hook directories on a node: scanning, running, output, and the cluster's own hook set (hook rules D1 to D7, X1 to X9).
+//! Runs hook directories on a node: scanning, running, output, the cluster's own hook set, and the copies of the master's
+//! scripts (hook rules D1 to D7, X1 to X9, C1 to C8).
 //!
 //! A node daemon includes this crate as its part [`HOOKS`]. Scripts run under a separate process, a supervisor, which
 //! survives a restart of the daemon. Each rehearsal has its own process, which exits with the daemon. A daemon's `main`
 //! therefore calls [`supervisor_main`] and [`rehearsal_main`] before anything else.
 
+mod copies;
 mod directory_name;
 mod extras;
 mod hook_call;

@@ -5,14 +5,21 @@ use std::{fs, io, os::unix::fs::symlink, path::Path, sync::Arc};
 use futures::future::BoxFuture;
 use muster_host::{Config, PreparedProcess, error_chain, remove_dir};
 use muster_node::{Agent, JobCalls, NodePart, PartError, PartOpener};
-use muster_proto::v1::{self, hook_service_server::HookServiceServer};
+use muster_proto::{
+    convert::hook_copies::COPY_MESSAGE_BYTES_MAX,
+    v1::{
+        self, hook_service_server::HookServiceServer,
+        node_hook_copy_service_server::NodeHookCopyServiceServer,
+    },
+};
 use tonic::service::Routes;
 use uuid::Uuid;
 
 use crate::{
     HookCalls, HookRunner, HookSupervisors, Retention, RunnerConfig, SupervisorProgram,
+    copies::HookCopies,
     hookset::{HookSets, prune_at_start},
-    service::{HookGrpc, rehearsal_dir, run_own},
+    service::{CopyGrpc, HookGrpc, rehearsal_dir, run_own},
 };
 
 /// Runs hooks.
@@ -23,6 +30,7 @@ struct HookPart {
     supervisors: Arc<HookSupervisors>,
     calls: HookCalls,
     sets: Arc<HookSets>,
+    copies: Arc<HookCopies>,
 }
 
 async fn open(process: PreparedProcess, config: &Config) -> Result<Arc<dyn NodePart>, PartError> {
@@ -31,7 +39,9 @@ async fn open(process: PreparedProcess, config: &Config) -> Result<Arc<dyn NodeP
     let mut runner = RunnerConfig::new(config.hooks_dir.clone(), folder.join("runs"));
     runner.retention = Retention::new(config.hook_output_days, config.hook_output_mib);
     runner.sets_dir = Some(config.hook_sets_dir());
-    let runner = Arc::new(HookRunner::new(process, runner)?);
+    let runner = HookRunner::new(process, runner)?;
+    let copies = Arc::new(HookCopies::open(runner.hooks_dir(), &std::path::absolute(&folder)?)?);
+    let runner = Arc::new(runner.with_copies(Arc::clone(&copies)));
     if let Err(error) = link_hooks_dir(runner.hooks_dir(), &folder) {
         tracing::warn!(%error, "cannot link hooks_dir in {}", folder.display());
     }
@@ -39,7 +49,7 @@ async fn open(process: PreparedProcess, config: &Config) -> Result<Arc<dyn NodeP
     let calls = supervisors.open_calls(&folder.join("calls/hooks")).await?;
     let sets = Arc::new(HookSets::new(config.hook_sets_dir()));
     prune_at_start(Arc::clone(&sets)).await;
-    Ok(Arc::new(HookPart { supervisors, calls, sets }))
+    Ok(Arc::new(HookPart { supervisors, calls, sets, copies }))
 }
 
 /// Lets the master see, while this daemon is down, whether it would skip a guard (hook rule A3).
@@ -68,11 +78,19 @@ impl HookPart {
 
 impl NodePart for HookPart {
     fn add_services(self: Arc<Self>, agent: &Arc<Agent>, routes: Routes) -> Routes {
+        let copies = NodeHookCopyServiceServer::new(CopyGrpc {
+            agent: Arc::clone(agent),
+            copies: Arc::clone(&self.copies),
+            sets: Arc::clone(&self.sets),
+            turn: Arc::default(),
+        });
+        let routes = routes.add_service(copies.max_decoding_message_size(COPY_MESSAGE_BYTES_MAX));
         routes.add_service(HookServiceServer::new(HookGrpc {
             agent: Arc::clone(agent),
             supervisors: Arc::clone(&self.supervisors),
             calls: self.calls.clone(),
             sets: Arc::clone(&self.sets),
+            copies: Arc::clone(&self.copies),
             sessions: Arc::default(),
             rehearsals: Arc::default(),
         }))
@@ -94,6 +112,7 @@ impl NodePart for HookPart {
 
     fn report(&self, state: &mut v1::NodeState) {
         state.hook_set = self.hook_set();
+        state.has_hook_copies = self.copies.has_files();
     }
 
     fn greet(&self, _present: &[(Uuid, u64)], answer: &mut v1::HelloResponse) -> Result<(), PartError> {
@@ -102,6 +121,7 @@ impl NodePart for HookPart {
     }
 
     fn forget_cluster(&self) -> Result<(), PartError> {
+        self.copies.clear()?;
         Ok(self.sets.clear()?)
     }
 }

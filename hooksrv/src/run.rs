@@ -1,6 +1,7 @@
 //! Runs the scripts of a hook directory in order and reports each result as it becomes available (hook rules D1, D5,
 //! R2, R3).
 
+mod copies;
 mod only;
 
 use std::io;
@@ -9,14 +10,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_core::hooks::{
-    Class, Env, HookPhase, HookPolicy, HookResult, LimitBounds, OnError, ScriptOutcome, Skipped,
+    Class, Env, HookPhase, HookPolicy, HookResult, LimitBounds, OnError, ScriptMode, ScriptOutcome,
+    ScriptResult, Skipped,
 };
+use muster_core::ops::is_master_only;
+use muster_host::hook_scan::ScriptCopy;
 use muster_host::{FileError, HookStoreError, PreparedProcess, error_chain};
 use muster_node::CallId;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::copies::{HeldCopies, HookCopies};
 use crate::directory_name::DirectoryName;
 use crate::extras::{Budget, Extras, GlobalRequest};
 use crate::hookset::{HookSets, SetInUse};
@@ -102,42 +107,43 @@ pub struct Plan {
     directories: Vec<PlannedDirectory>,
     /// The set whose directory of the same name is merged in.
     set: Option<PathBuf>,
+    /// The working trees of the copies, if any of the scripts is one.
+    #[serde(default)]
+    trees: Vec<PathBuf>,
     /// How many of the run's scripts were begun already, and how long it has taken.
     begun: usize,
     spent: Duration,
-    /// Keeps that set for as long as the run goes on.
+    /// Keeps that set and those trees for as long as the run goes on.
     #[serde(skip)]
-    in_use: Option<Arc<SetInUse>>,
+    in_use: Vec<Arc<SetInUse>>,
     failure: Option<String>,
     global_post_absent: bool,
 }
 
 impl Plan {
-    /// What keeps the plan's set from being removed.
-    pub(crate) fn in_use(&self) -> Option<Arc<SetInUse>> {
+    /// The locks that keep the plan's set and trees from being removed.
+    pub(crate) fn in_use(&self) -> Vec<Arc<SetInUse>> {
         self.in_use.clone()
     }
 
-    /// Takes hold of the plan's set, in a process that got the plan from another.
+    /// Takes hold of the plan's set and trees, in a process that got the plan from another.
     ///
     /// # Errors
-    /// When the set is not there any more.
+    /// When one is not there any more.
     pub(crate) fn hold_set(&mut self) -> io::Result<()> {
-        let Some(set) = &self.set else { return Ok(()) };
-        let held = SetInUse::hold(set)?;
-        let gone = || {
-            io::Error::new(
-                io::ErrorKind::NotFound,
-                format!("the hook set {} no longer exists", set.display()),
-            )
-        };
-        self.in_use = Some(Arc::new(held.ok_or_else(gone)?));
+        for path in self.set.iter().chain(&self.trees) {
+            let Some(held) = SetInUse::hold(path)? else {
+                let text = format!("the hook set {} no longer exists", path.display());
+                return Err(io::Error::new(io::ErrorKind::NotFound, text));
+            };
+            self.in_use.push(Arc::new(held));
+        }
         Ok(())
     }
 
     /// The result, where no script would run: nothing is to be journaled then. The plan itself otherwise.
-    pub fn result_or_scripts(self) -> Result<HookResult, Plan> {
-        if self.has_scripts() { Err(self) } else { Ok(self.without_scripts()) }
+    pub fn result_or_scripts(self) -> Result<HookResult, Box<Plan>> {
+        if self.has_scripts() { Err(Box::new(self)) } else { Ok(self.without_scripts()) }
     }
 
     /// The scripts' names in the run, in order.
@@ -150,6 +156,11 @@ impl Plan {
 
     fn has_scripts(&self) -> bool {
         self.directories.iter().any(|directory| !directory.decision.scripts.is_empty())
+    }
+
+    fn has_copies(&self) -> bool {
+        let mut scripts = self.directories.iter().flat_map(|directory| &directory.decision.scripts);
+        scripts.any(|script| script.copy.is_some())
     }
 
     /// What is known before the first script runs.
@@ -174,6 +185,20 @@ pub enum RunPart {
     /// A script left processes behind, which this process has adopted. Another one is to run the rest, so that whoever is to
     /// be ended with a later script can be told from them (X7, X8).
     LeftBehind(Plan),
+}
+
+fn read_plan(hooks_dir: &Path, set: Option<&Path>, copies: &[ScriptCopy], request: &HookRequest) -> Plan {
+    let mut plan = Plan { set: set.map(Path::to_owned), ..Plan::default() };
+    let scan = |name: &DirectoryName| {
+        let (own, cluster) = (hooks_dir.join(name.as_str()), set.map(|set| set.join(name.as_str())));
+        if request.extras.with_copies || is_master_only(name.as_str()) {
+            scan::scan_with_copies(&own, cluster.as_deref(), copies)
+        } else {
+            scan::scan_both(&own, cluster.as_deref())
+        }
+    };
+    plan_directories(&mut plan, request, scan);
+    plan
 }
 
 /// Reads what a request wants run; a directory that can't be read is a failure, and the others run.
@@ -243,6 +268,7 @@ fn held(sets: Option<&HookSets>) -> Result<Option<SetInUse>, HookStoreError> {
 pub struct HookRunner {
     hooks_dir: PathBuf,
     sets: Option<Arc<HookSets>>,
+    copies: Option<Arc<HookCopies>>,
     output: Arc<OutputStore>,
     output_bytes_max: u64,
 }
@@ -260,9 +286,19 @@ impl HookRunner {
                 Some(dir) => Some(Arc::new(HookSets::new(absolute("sets_dir", dir)?))),
                 None => None,
             },
+            copies: None,
             output: OutputStore::new(absolute("output_dir", config.output_dir)?, config.retention),
             output_bytes_max: config.output_bytes_max,
         })
+    }
+
+    /// Makes it run and list these copies too.
+    pub(crate) fn with_copies(self, copies: Arc<HookCopies>) -> Self {
+        HookRunner { copies: Some(copies), ..self }
+    }
+
+    fn listed_copies(&self) -> Arc<Vec<ScriptCopy>> {
+        self.copies.as_ref().map(|copies| copies.listed()).unwrap_or_default()
     }
 
     /// The directory of hook directories.
@@ -307,7 +343,7 @@ impl HookRunner {
     /// When `hooks_dir` or the cluster's set exists and can't be read.
     pub fn list(&self) -> Result<Vec<ListedDirectory>, PlanError> {
         let set = held(self.sets.as_deref())?;
-        Ok(scan::list(&self.hooks_dir, set.as_ref().map(SetInUse::path))?)
+        Ok(scan::list(&self.hooks_dir, set.as_ref().map(SetInUse::path), &self.listed_copies())?)
     }
 
     /// Deletes output that is too old or too much. Blocks; also done by itself as runs end.
@@ -318,18 +354,24 @@ impl HookRunner {
         self.output.prune(std::time::SystemTime::now())
     }
 
-    /// Reads the directories of a run: the node's own, and those of the set which is in use at this moment.
+    /// Reads the directories of a run: the node's own, those of the set which is in use at this moment, and the copies.
     pub async fn plan(&self, request: &HookRequest) -> Plan {
         let (hooks_dir, sets, request) = (self.hooks_dir.clone(), self.sets.clone(), request.clone());
+        let (copies, listed) = (self.copies.clone(), self.listed_copies());
         let read = tokio::task::spawn_blocking(move || {
             let set = held(sets.as_deref())?;
-            let mut plan = Plan { set: set.as_ref().map(|set| set.path().to_owned()), ..Plan::default() };
-            let scan = |name: &DirectoryName| {
-                let cluster = set.as_ref().map(|set| set.path().join(name.as_str()));
-                scan::scan_both(&hooks_dir.join(name.as_str()), cluster.as_deref())
-            };
-            plan_directories(&mut plan, &request, scan);
-            plan.in_use = set.map(Arc::new);
+            let set_dir = set.as_ref().map(SetInUse::path);
+            let mut plan = read_plan(&hooks_dir, set_dir, &listed, &request);
+            if let Some(copies) = copies
+                && plan.has_copies()
+            {
+                // Only a run that uses copies pays for updating their trees. The list may have changed by then.
+                let HeldCopies { scripts, trees } = copies.hold();
+                plan = read_plan(&hooks_dir, set_dir, &scripts, &request);
+                plan.trees = trees.iter().map(|tree| tree.path().to_owned()).collect();
+                plan.in_use = trees;
+            }
+            plan.in_use.extend(set.map(Arc::new));
             Ok::<_, PlanError>(plan)
         });
         let failure = match read.await {
@@ -423,13 +465,15 @@ impl HookRunner {
             }
             run.number += 1;
             let root = run.set.filter(|_| script.from_cluster).unwrap_or(&self.hooks_dir);
-            let path = root.join(directory.name.as_str()).join(&script.name);
-            let place = ScriptPlace { name: &name, path, env: &env, policy, budget };
+            let copy = script.copy.as_ref();
+            let path =
+                copy.map_or_else(|| root.join(directory.name.as_str()).join(&script.name), ScriptCopy::path);
+            let place = ScriptPlace { name: &name, path, copy, env: &env, policy, budget };
             match self.run_one(place, run).await {
                 Ok(FinishedScript { result: script, has_left_orphans }) => {
                     run.watch.ended(&script);
                     let is_ended = script.outcome == ScriptOutcome::Ended;
-                    let is_last = ends_directory(&script.outcome, policy);
+                    let is_last = ends_directory(&script, policy);
                     result.scripts.push(script);
                     if is_ended {
                         return Next::End;
@@ -453,6 +497,20 @@ impl HookRunner {
     }
 
     async fn run_one<W: RunWatch>(
+        &self,
+        place: ScriptPlace<'_>,
+        run: &RunInProgress<'_, W>,
+    ) -> Result<FinishedScript, ScriptError> {
+        let Some(copy) = place.copy else { return self.start_script(place, run).await };
+        let mut finished = match copies::unusable(copy, place.name) {
+            Some(result) => FinishedScript { result, has_left_orphans: false },
+            None => self.start_script(place, run).await?,
+        };
+        copies::mark(copy, &mut finished.result);
+        Ok(finished)
+    }
+
+    async fn start_script<W: RunWatch>(
         &self,
         place: ScriptPlace<'_>,
         run: &RunInProgress<'_, W>,
@@ -493,6 +551,7 @@ struct RunInProgress<'a, W> {
 struct ScriptPlace<'a> {
     name: &'a str,
     path: PathBuf,
+    copy: Option<&'a ScriptCopy>,
     env: &'a Env,
     policy: &'a HookPolicy,
     budget: Option<Budget>,
@@ -507,11 +566,13 @@ enum Next {
     End,
 }
 
-/// Whether nothing of the directory runs after this (R2, R9).
-fn ends_directory(outcome: &ScriptOutcome, policy: &HookPolicy) -> bool {
+/// Whether nothing of the directory runs after this (R2, R9). A denial that may be overruled must not hide later guards.
+fn ends_directory(script: &ScriptResult, policy: &HookPolicy) -> bool {
     let stops = match policy.on_error() {
-        OnError::Stop => policy.class(outcome) == Class::Error,
+        OnError::Stop => {
+            policy.class(&script.outcome) == Class::Error && policy.mode(&script.name) == ScriptMode::Enforce
+        }
         OnError::Continue => false,
     };
-    stops || *outcome == ScriptOutcome::Ended
+    stops || script.outcome == ScriptOutcome::Ended
 }

@@ -105,6 +105,7 @@ pub(crate) async fn run_script<W: RunWatch>(
         stderr,
         notes,
         same_as: None,
+        origin: None,
     };
     Ok(FinishedScript { result, has_left_orphans: !left.is_empty() && adopts_orphans() })
 }

@@ -1,5 +1,6 @@
 //! The gRPC service that runs hook directories.
 
+mod copies;
 mod list;
 mod own;
 mod rehearse;
@@ -25,10 +26,12 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
     DirectoryName, Extras, GlobalRequest, HookCalls, HookRequest, HookSupervisors,
+    copies::HookCopies,
     hook_call::{HookCall, look_up},
     hookset::HookSets,
 };
 
+pub(crate) use self::copies::CopyGrpc;
 pub(crate) use own::run_own;
 pub(crate) use rehearse::rehearsal_dir;
 
@@ -73,6 +76,7 @@ pub(crate) struct HookGrpc {
     pub(crate) calls: HookCalls,
     /// The cluster's own sets.
     pub(crate) sets: Arc<HookSets>,
+    pub(crate) copies: Arc<HookCopies>,
     pub(crate) sessions: Arc<sync::SetSessions>,
     /// Held by a rehearsal.
     pub(crate) rehearsals: Arc<tokio::sync::Mutex<()>>,
@@ -120,14 +124,16 @@ fn invalid(error: impl std::fmt::Display) -> Status {
 impl Parsed {
     fn new(mut request: v1::RunHooksRequest) -> Result<Self, Status> {
         let context = MasterContext::parse(request.context.take())?;
-        // Without the context, the facts and the delay, which may differ when the call is repeated (hook rule B4).
+        // Without what may differ when the call is repeated, later (hook rule B4) or by another master.
         let facts_serial = std::mem::take(&mut request.facts_serial);
+        let with_copies = std::mem::take(&mut request.with_copies);
         let is_delay = |variable: &mut v1::EnvVariable| {
             variable.name.strip_prefix(VARIABLE_PREFIX) == Some(DELAY_VARIABLE)
         };
         let delay: Vec<v1::EnvVariable> = request.env.extract_if(.., is_delay).collect();
         let digest = RequestDigest::of(&request.encode_to_vec());
         request.env.extend(delay);
+        request.with_copies = with_copies;
         let id = CallId::parse(&request.call_id).map_err(invalid)?;
         let job = request.job_id;
         Ok(Parsed { context, id, digest, job, request: request.try_into()?, facts_serial })
@@ -171,7 +177,9 @@ fn parse_extras(request: &mut v1::RunHooksRequest) -> Result<Extras, Status> {
         for v1::EffectRun { prefix, policy } in run.effects {
             effects.push(directory(&prefix, env.clone().set("HOOKS_PATH", &prefix), policy)?);
         }
-        global = Some(directory(GLOBAL_PREFIX, env, run.policy)?);
+        // In a post phase the global directory runs last, so the last effect can take its place.
+        global =
+            if run.effects_only { effects.pop() } else { Some(directory(GLOBAL_PREFIX, env, run.policy)?) };
     }
     if request.files.len() > FILES_MAX {
         return Err(invalid(format!("too many files: at most {FILES_MAX} are allowed")));
@@ -184,7 +192,8 @@ fn parse_extras(request: &mut v1::RunHooksRequest) -> Result<Extras, Status> {
             String::from_utf8(file.content).map_err(not_text)?,
         );
     }
-    Ok(Extras { only_global: global.is_some() && request.prefix.is_empty(), global, effects, files })
+    let only_global = global.is_some() && request.prefix.is_empty();
+    Ok(Extras { global, effects, only_global, with_copies: request.with_copies, files })
 }
 
 /// A variable's name without its prefix. In version 2 some end with a parameter's or a node's name.

@@ -12,8 +12,9 @@ use std::path::{Path, PathBuf};
 
 use muster_core::hooks::{
     LimitBounds, SCRIPTS_COUNTED_MAX, ScriptLimits, SkipReason, Skipped, TooManyScripts, check_script_count,
-    script_limits, skipped_by_name,
+    hides_copy, script_limits, skipped_by_name,
 };
+use muster_core::names::NodeName;
 use rustix::fs::{Access, AtFlags, CWD, StatVfsMountFlags};
 use serde::{Deserialize, Serialize};
 
@@ -59,6 +60,35 @@ pub struct Script {
     pub writable_by_others: bool,
     /// It is of the cluster's set, not of the node's own hooks.
     pub from_cluster: bool,
+    /// Set if it is a copy, which is in neither place.
+    #[serde(default)]
+    pub copy: Option<ScriptCopy>,
+}
+
+/// A master candidate's copy of a script on a host that is or was the master (hook rule C1).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScriptCopy {
+    pub origin: NodeName,
+    /// For example `global-pre.d`.
+    pub directory: String,
+    pub name: String,
+    /// The working tree, which has the layout of the origin's `hooks_dir`.
+    pub tree: PathBuf,
+    /// Why it cannot run.
+    pub failure: Option<String>,
+    /// It is the host's own script, and runs in its place because it needs a data file of the origin (hook rule C4).
+    pub is_own: bool,
+}
+
+impl ScriptCopy {
+    /// Returns `DIRECTORY/NAME`.
+    pub fn script(&self) -> String {
+        format!("{}/{}", self.directory, self.name)
+    }
+
+    pub fn path(&self) -> PathBuf {
+        self.tree.join(self.script())
+    }
 }
 
 /// The entries of a directory that run, in order, and those that are skipped.
@@ -106,16 +136,54 @@ pub fn merge(own: Decision, cluster: Decision) -> Decision {
     Decision { scripts, skipped }
 }
 
+/// Adds the copies that no entry hides (hook rule C2). Of two copies with one name, the first counts.
+fn add_copies<'a>(decision: &mut Decision, copies: impl Iterator<Item = &'a ScriptCopy>) {
+    for copy in copies {
+        if copy.is_own {
+            let own =
+                decision.scripts.iter_mut().filter(|script| script.name == copy.name && !script.from_cluster);
+            own.for_each(|script| script.copy = Some(copy.clone()));
+            continue;
+        }
+        let scripts = decision.scripts.iter().map(|script| &script.name);
+        let mut entries = scripts.chain(decision.skipped.iter().map(|skipped| &skipped.name));
+        if entries.any(|entry| hides_copy(entry, &copy.name)) {
+            continue;
+        }
+        decision.scripts.push(Script {
+            name: copy.name.clone(),
+            writable_by_others: false,
+            from_cluster: false,
+            copy: Some(copy.clone()),
+        });
+    }
+    decision.scripts.sort_by(|a, b| a.name.cmp(&b.name));
+}
+
 /// Reads the node's own directory of a name, and the cluster's where a set is in use.
 ///
 /// # Errors
 /// When one exists and can't be read, or when together they have too many scripts.
 pub fn scan_both(own: &Path, cluster: Option<&Path>) -> Result<Decision, ScanError> {
+    scan_with_copies(own, cluster, &[])
+}
+
+/// Does the same, and adds those of `copies` that belong to the directory.
+///
+/// # Errors
+/// As [`scan_both`].
+pub fn scan_with_copies(
+    own: &Path,
+    cluster: Option<&Path>,
+    copies: &[ScriptCopy],
+) -> Result<Decision, ScanError> {
     let mut decision = scan(own)?;
     if let Some(cluster) = cluster {
         decision = merge(decision, scan(cluster)?);
     }
-    check_script_count(&shown(own.file_name().unwrap_or_default().as_bytes()), decision.scripts.len())?;
+    let directory = shown(own.file_name().unwrap_or_default().as_bytes());
+    add_copies(&mut decision, copies.iter().filter(|copy| copy.directory == directory));
+    check_script_count(&directory, decision.scripts.len())?;
     Ok(decision)
 }
 
@@ -125,7 +193,7 @@ fn script_or_reason(entry: &Entry) -> Result<Script, SkipReason> {
     }
     match entry.kind {
         EntryKind::File { executable: true, writable_by_others, .. } => {
-            Ok(Script { name: shown(&entry.name), writable_by_others, from_cluster: false })
+            Ok(Script { name: shown(&entry.name), writable_by_others, from_cluster: false, copy: None })
         }
         EntryKind::File { no_exec_mount: true, .. } => Err(SkipReason::NoExecMount),
         EntryKind::File { .. } => Err(SkipReason::NotExecutable),
@@ -221,7 +289,8 @@ fn kind_of(path: &Path) -> io::Result<Option<EntryKind>> {
     }))
 }
 
-fn is_no_exec_mount(path: &Path) -> bool {
+/// Tells whether a file is on a filesystem that is mounted noexec.
+pub fn is_no_exec_mount(path: &Path) -> bool {
     rustix::fs::statvfs(path).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::NOEXEC))
 }
 
@@ -260,6 +329,8 @@ pub struct ListedScript {
     pub writable_by_others: bool,
     /// It is of the cluster's set, not of the node's own hooks.
     pub from_cluster: bool,
+    /// Set if it is a copy, which is in neither place.
+    pub copy: Option<ScriptCopy>,
     /// Its own limits, and those that hold where the cluster has the defaults; remarks on the lines that set them (X8).
     pub limits: ScriptLimits,
 }
@@ -280,11 +351,15 @@ pub struct ListedDirectory {
 }
 
 /// Every sub-directory of `hooks_dir`, by name, whatever it is called: an operator wants to see a misspelt one. And the hook
-/// directories of the cluster's set, where one is in use.
+/// directories of the cluster's set, where one is in use, and those of the copies.
 ///
 /// # Errors
 /// When `hooks_dir` exists and can't be read.
-pub fn list(hooks_dir: &Path, set: Option<&Path>) -> Result<Vec<ListedDirectory>, ScanError> {
+pub fn list(
+    hooks_dir: &Path,
+    set: Option<&Path>,
+    copies: &[ScriptCopy],
+) -> Result<Vec<ListedDirectory>, ScanError> {
     let parent_unsafe = fs::metadata(hooks_dir).is_ok_and(|metadata| writable_by_others(&metadata));
     let mut names: BTreeMap<OsString, bool> =
         names_in(hooks_dir)?.into_iter().map(|name| (name, parent_unsafe)).collect();
@@ -294,14 +369,21 @@ pub fn list(hooks_dir: &Path, set: Option<&Path>) -> Result<Vec<ListedDirectory>
             names.entry(name).or_insert(false);
         }
     }
+    for copy in copies {
+        names.entry(OsString::from(&copy.directory)).or_insert(false);
+    }
     let listed = names.iter().filter_map(|(name, parent_unsafe)| {
         let (own, cluster) = (hooks_dir.join(name), set.map(|set| set.join(name)));
-        listed_directory(name, &own, cluster.as_deref(), *parent_unsafe)
+        listed_directory(name, &own, cluster.as_deref(), copies, *parent_unsafe)
     });
     Ok(listed.collect())
 }
 
-fn names_in(dir: &Path) -> Result<Vec<OsString>, ScanError> {
+/// Lists the names in a directory. One that is missing, or is no directory, has none.
+///
+/// # Errors
+/// When it cannot be read.
+pub fn names_in(dir: &Path) -> Result<Vec<OsString>, ScanError> {
     let failed = |source| ScanError::Read { path: dir.to_owned(), source };
     let Some(entries) = open(dir).map_err(failed)? else { return Ok(Vec::new()) };
     entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<_>>().map_err(failed)
@@ -312,26 +394,30 @@ fn listed_directory(
     name: &OsString,
     own: &Path,
     cluster: Option<&Path>,
+    copies: &[ScriptCopy],
     parent_unsafe: bool,
 ) -> Option<ListedDirectory> {
     let metadata = fs::metadata(own);
-    let is_in_set = cluster.is_some_and(Path::is_dir);
+    let is_elsewhere = cluster.is_some_and(Path::is_dir)
+        || copies.iter().any(|copy| copy.directory.as_bytes() == name.as_bytes());
     let writable = match &metadata {
         Ok(metadata) if metadata.is_dir() => {
             writable_by_others(metadata) || parent_unsafe || real_directory_writable_by_others(own)
         }
         Err(error) if error.kind() != io::ErrorKind::NotFound => false,
-        Ok(_) | Err(_) if !is_in_set => return None,
+        Ok(_) | Err(_) if !is_elsewhere => return None,
         Ok(_) | Err(_) => false,
     };
-    let (decision, failure) = decision_or_failure(own, cluster);
+    let (decision, failure) = decision_or_failure(own, cluster, copies);
     let script = |script: Script| {
         let dir = if script.from_cluster { cluster.unwrap_or(own) } else { own };
+        let path = script.copy.as_ref().map_or_else(|| dir.join(&script.name), ScriptCopy::path);
         ListedScript {
-            limits: limits_of(&dir.join(&script.name), LimitBounds::default()),
+            limits: limits_of(&path, LimitBounds::default()),
             name: script.name,
             writable_by_others: script.writable_by_others,
             from_cluster: script.from_cluster,
+            copy: script.copy,
         }
     };
     Some(ListedDirectory {
@@ -343,8 +429,12 @@ fn listed_directory(
     })
 }
 
-fn decision_or_failure(own: &Path, cluster: Option<&Path>) -> (Decision, Option<String>) {
-    match scan_both(own, cluster) {
+fn decision_or_failure(
+    own: &Path,
+    cluster: Option<&Path>,
+    copies: &[ScriptCopy],
+) -> (Decision, Option<String>) {
+    match scan_with_copies(own, cluster, copies) {
         Ok(decision) => (decision, None),
         Err(error) => (Decision::default(), Some(error_chain(&error))),
     }
@@ -427,6 +517,29 @@ mod tests {
                 ("README", SkipReason::NotExecutable),
             ]
         );
+    }
+
+    #[test]
+    fn c2_an_own_entry_hides_a_copy_and_so_does_a_more_recent_masters() {
+        let entry = |name: &str, executable| Entry { name: name.into(), kind: file(executable, false) };
+        let mut decision =
+            decide(vec![entry("20-own", true), entry("30-off", false), entry("40-x.disabled", true)]);
+        let copy = |origin: &str, name: &str| ScriptCopy {
+            origin: NodeName::parse(origin).unwrap(),
+            directory: "global-pre.d".to_owned(),
+            name: name.to_owned(),
+            tree: PathBuf::new(),
+            failure: None,
+            is_own: false,
+        };
+        let older = ["10-a", "20-own", "30-off", "40-x", "50-b"].map(|name| copy("node1", name));
+        add_copies(&mut decision, [copy("node2", "50-b")].iter().chain(&older));
+        let scripts: Vec<(&str, Option<&str>)> = decision
+            .scripts
+            .iter()
+            .map(|script| (script.name.as_str(), script.copy.as_ref().map(|copy| copy.origin.as_str())))
+            .collect();
+        assert_eq!(scripts, [("10-a", Some("node1")), ("20-own", None), ("50-b", Some("node2"))]);
     }
 
     #[test]

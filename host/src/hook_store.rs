@@ -18,7 +18,9 @@ use muster_core::hooks::{Digest, HookSet, SET_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::{FileError, FormatError, JsonFormat, MODE_PRIVATE, failed, lock, make_private_dir, write_whole};
+use crate::{
+    FileError, FormatError, JsonFormat, MODE_PRIVATE, failed, lock, make_private_dir, sync_dir, write_whole,
+};
 
 /// A list has a line for each of 10,000 entries, of two paths at most.
 const LIST_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -191,6 +193,24 @@ impl HookStore {
             }
         };
         if set_digest(&set) == *digest { Ok(set) } else { Err(missing()) }
+    }
+
+    /// Makes a set's list and files durable. Unlike [`crate::sync_all_below`], it does not wait for the guests' disks.
+    ///
+    /// # Errors
+    /// When a file is missing, or the disk fails.
+    pub fn sync(&self, set: &HookSet) -> Result<(), HookStoreError> {
+        let files = set.contents().into_keys().map(|digest| self.file_path(&digest));
+        for path in files.chain([self.lists().join(set_digest(set).to_string())]) {
+            File::open(&path).and_then(|file| file.sync_all()).map_err(failed("sync", &path))?;
+        }
+        for dir in [self.files(), self.lists(), self.dir.clone()] {
+            // A set without files has no directory for them.
+            if dir.is_dir() {
+                sync_dir(&dir)?;
+            }
+        }
+        Ok(())
     }
 
     /// What of a set is not here, or damaged.

@@ -2066,6 +2066,9 @@ pub struct ScriptResult {
     /// The node whose script had the same result and output. The output is then sent only with that node's result.
     #[prost(string, optional, tag = "7")]
     pub same_as: ::core::option::Option<::prost::alloc::string::String>,
+    /// The former master that has the original, if the script is a copy.
+    #[prost(string, optional, tag = "8")]
+    pub origin: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SkippedEntry {
@@ -2133,6 +2136,18 @@ pub struct HookPolicy {
     /// Post runs that a node has missed are delivered when it returns.
     #[prost(bool, optional, tag = "24")]
     pub redeliver: ::core::option::Option<bool>,
+    /// The guards that have a mode, sorted. ClusterModify.hook_modes changes them.
+    #[prost(message, repeated, tag = "25")]
+    pub modes: ::prost::alloc::vec::Vec<HookMode>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HookMode {
+    /// SCRIPT for all directories, or DIRECTORY/SCRIPT.
+    #[prost(string, tag = "1")]
+    pub script: ::prost::alloc::string::String,
+    /// enforce, warn or approve=GROUP.
+    #[prost(string, tag = "2")]
+    pub mode: ::prost::alloc::string::String,
 }
 /// The cause of a refusal, for programs. A failed call has the same values in its trailing metadata, as muster-reason,
 /// muster-object-kind and muster-object-name.
@@ -2148,6 +2163,40 @@ pub struct ErrorCause {
     pub object_kind: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub object_name: ::prost::alloc::string::String,
+}
+/// The same fields and values as the google.rpc.ErrorInfo in the details of a failed call. See docs/automation/grpc.md.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ErrorInfo {
+    /// The reason of an ErrorCause in upper case, DENIED_BY_HOOK, JOB_FAILED or JOB_INTERRUPTED.
+    #[prost(string, tag = "1")]
+    pub reason: ::prost::alloc::string::String,
+    /// Always "muster".
+    #[prost(string, tag = "2")]
+    pub domain: ::prost::alloc::string::String,
+    /// object_kind and object_name for a refusal; node, script and output for the first objection of a denial.
+    #[prost(map = "string, string", tag = "3")]
+    pub metadata: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// Follows the google.rpc.ErrorInfo in the details of a call that hooks have denied.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HookDenial {
+    /// The first few.
+    #[prost(message, repeated, tag = "1")]
+    pub objections: ::prost::alloc::vec::Vec<HookObjection>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HookObjection {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// Empty if the node could not run its hooks.
+    #[prost(string, tag = "2")]
+    pub script: ::prost::alloc::string::String,
+    /// The first 400 bytes of the script's stdout and stderr, or why the node failed.
+    #[prost(string, tag = "3")]
+    pub output: ::prost::alloc::string::String,
 }
 /// Before or after the operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -2353,7 +2402,7 @@ pub struct RehearseBegin {
     /// So many directories come along, below over/0/, over/1/, ..., that are laid over the copy of the machine.
     #[prost(uint32, tag = "5")]
     pub overlays: u32,
-    /// Only this script, as DIRECTORY/SCRIPT.
+    /// Only this script, as DIRECTORY/SCRIPT, or as SCRIPT for every directory.
     #[prost(string, optional, tag = "6")]
     pub script: ::core::option::Option<::prost::alloc::string::String>,
     /// Paths that may differ, with all below them.
@@ -2362,6 +2411,9 @@ pub struct RehearseBegin {
     /// Reports each script's answer to each case, and makes no comparison.
     #[prost(bool, tag = "8")]
     pub answers_only: bool,
+    /// With answers_only: scripts that have timed out too often, as DIRECTORY/SCRIPT. They are not run, and their answers are blind.
+    #[prost(string, repeated, tag = "9")]
+    pub given_up: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A part of a file, at most 1 MiB. The parts of a file follow each other.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2416,6 +2468,9 @@ pub struct RehearsalAnswer {
     /// It asked for something that the sandbox lacks, such as the network, so its real answer may differ.
     #[prost(bool, tag = "3")]
     pub is_blind: bool,
+    /// The reason for is_blind, in words.
+    #[prost(string, tag = "4")]
+    pub obstacle: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RehearsalBegun {
@@ -2644,6 +2699,21 @@ impl RemarkGrade {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForgetHookCopiesRequest {
+    /// The full name of the origin, which may have left the cluster.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// As DIRECTORY/SCRIPT; unset for all.
+    #[prost(string, optional, tag = "2")]
+    pub script: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForgetHookCopiesResponse {
+    /// As DIRECTORY/SCRIPT.
+    #[prost(string, repeated, tag = "1")]
+    pub scripts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SyncHookSetRequest {
     /// Empty for all.
     #[prost(string, repeated, tag = "1")]
@@ -2660,6 +2730,9 @@ pub struct SyncHookSetRequest {
     /// Distributes only the set with this digest; FAILED_PRECONDITION if there is another by now.
     #[prost(string, optional, tag = "5")]
     pub digest: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in SubmitRequest.
+    #[prost(string, tag = "6")]
+    pub reason: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SyncHookSetEvent {
@@ -3057,6 +3130,32 @@ pub mod hook_set_service_client {
                 .insert(GrpcMethod::new("muster.v1.HookSetService", "DiffHookSets"));
             self.inner.unary(req, path, codec).await
         }
+        /// Ends the copies of a former master's scripts. It is no job and runs no hooks. NOT_FOUND if there is no such copy,
+        /// FAILED_PRECONDITION for the present master's scripts.
+        pub async fn forget_hook_copies(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ForgetHookCopiesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetHookCopiesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HookSetService/ForgetHookCopies",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HookSetService", "ForgetHookCopies"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3094,6 +3193,15 @@ pub mod hook_set_service_server {
             request: tonic::Request<super::DiffHookSetsRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::DiffHookSetsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Ends the copies of a former master's scripts. It is no job and runs no hooks. NOT_FOUND if there is no such copy,
+        /// FAILED_PRECONDITION for the present master's scripts.
+        fn forget_hook_copies(
+            &self,
+            request: tonic::Request<super::ForgetHookCopiesRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ForgetHookCopiesResponse>,
             tonic::Status,
         >> + std::marker::Send;
     }
@@ -3265,6 +3373,52 @@ pub mod hook_set_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/muster.v1.HookSetService/ForgetHookCopies" => {
+                    #[allow(non_camel_case_types)]
+                    struct ForgetHookCopiesSvc<T: HookSetService>(pub Arc<T>);
+                    impl<
+                        T: HookSetService,
+                    > tonic::server::UnaryService<super::ForgetHookCopiesRequest>
+                    for ForgetHookCopiesSvc<T> {
+                        type Response = super::ForgetHookCopiesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ForgetHookCopiesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HookSetService>::forget_hook_copies(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ForgetHookCopiesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -3342,6 +3496,10 @@ pub struct RunHooksRequest {
     /// answers FactsWanted. 0 for whatever it has.
     #[prost(uint64, tag = "10")]
     pub facts_serial: u64,
+    /// The node is the master's own, so an operation's pre directory includes the copies from former masters. The directories
+    /// that only the master runs always do. It may differ when the call is repeated.
+    #[prost(bool, tag = "11")]
+    pub with_copies: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RunScriptRequest {
@@ -3364,6 +3522,9 @@ pub struct GlobalRun {
     /// The directories of the job's effects. They run after global-pre.d, or before global-post.d.
     #[prost(message, repeated, tag = "4")]
     pub effects: ::prost::alloc::vec::Vec<EffectRun>,
+    /// The global directory itself does not run.
+    #[prost(bool, tag = "5")]
+    pub effects_only: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EffectRun {
@@ -3505,6 +3666,21 @@ pub struct HookScript {
     /// What it sets itself, unbounded. A node fills in its own defaults above, and the master what holds for the directory.
     #[prost(message, optional, tag = "6")]
     pub own_limits: ::core::option::Option<OwnLimits>,
+    /// Set if it is a copy of a script on a host that is or was the master.
+    #[prost(message, optional, tag = "7")]
+    pub copy: ::core::option::Option<HookScriptCopy>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HookScriptCopy {
+    /// The node that has the original.
+    #[prost(string, tag = "1")]
+    pub origin: ::prost::alloc::string::String,
+    /// Why the copy cannot run on this node.
+    #[prost(string, optional, tag = "2")]
+    pub failure: ::core::option::Option<::prost::alloc::string::String>,
+    /// This node is not the master now. The master fills it in.
+    #[prost(bool, tag = "3")]
+    pub is_standby: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OwnLimits {
@@ -5335,6 +5511,9 @@ pub struct NodeState {
     /// That of the pool "file": see PoolReport.
     #[prost(string, optional, tag = "50")]
     pub storage_identity: ::core::option::Option<::prost::alloc::string::String>,
+    /// The node keeps copies of a master's hook scripts.
+    #[prost(bool, tag = "52")]
+    pub has_hook_copies: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FirewallState {
@@ -8027,6 +8206,14 @@ pub mod remote_task {
         pub claim: ::core::option::Option<::prost::alloc::string::String>,
         #[prost(message, repeated, tag = "6")]
         pub uploads: ::prost::alloc::vec::Vec<super::RecordedUpload>,
+        /// If set, no other backup is deleted.
+        #[prost(message, optional, tag = "7")]
+        pub only: ::core::option::Option<BackupIds>,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct BackupIds {
+        #[prost(string, repeated, tag = "1")]
+        pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     }
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Task {
@@ -8858,6 +9045,9 @@ pub struct BackupFileRequest {
     pub after: ::prost::alloc::string::String,
     #[prost(uint32, tag = "5")]
     pub limit: u32,
+    /// As in SubmitRequest.
+    #[prost(string, tag = "6")]
+    pub reason: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadBackupFilesRequest {
@@ -11216,6 +11406,118 @@ pub struct FoundTag {
     #[prost(string, tag = "2")]
     pub tag: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Effect {
+    /// For example destroy-data. A later release may add kinds.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// An imperative phrase for people. Its wording may change.
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+    /// The instance's name after the job, or its last one. For a copy into an instance, the one that receives the data.
+    #[prost(string, optional, tag = "3")]
+    pub instance: ::core::option::Option<::prost::alloc::string::String>,
+    /// That instance as JSON objects. One is unset if the job creates or removes it.
+    #[prost(string, optional, tag = "4")]
+    pub before_json: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub after_json: ::core::option::Option<::prost::alloc::string::String>,
+    /// Further instances that inherit the same change.
+    #[prost(string, repeated, tag = "6")]
+    pub others: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The data that is copied, sent or destroyed, and the place to which it goes.
+    #[prost(message, optional, tag = "7")]
+    pub source: ::core::option::Option<EffectLocation>,
+    #[prost(message, optional, tag = "8")]
+    pub destination: ::core::option::Option<EffectLocation>,
+    /// The firewall rules that begin to apply.
+    #[prost(message, repeated, tag = "9")]
+    pub opens: ::prost::alloc::vec::Vec<EffectRule>,
+    /// Set for an effect on something that is no instance.
+    #[prost(message, optional, tag = "10")]
+    pub object: ::core::option::Option<EffectObject>,
+    /// The image that is installed, as a JSON object.
+    #[prost(string, optional, tag = "11")]
+    pub installs_json: ::core::option::Option<::prost::alloc::string::String>,
+    /// The JSON objects, others and opens were left out, because the job's effects are too large.
+    #[prost(bool, tag = "12")]
+    pub abridged: bool,
+    /// The effect gives somebody more rights.
+    #[prost(bool, tag = "13")]
+    pub widens_access: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EffectObject {
+    /// For example user or node.
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// JSON objects. One is unset if the job creates or removes the object, and both if the caller may not read it.
+    #[prost(string, optional, tag = "3")]
+    pub before_json: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub after_json: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EffectLocation {
+    /// For example disk, backup or remote.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// The data's owner.
+    #[prost(string, optional, tag = "2")]
+    pub instance: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub instance_uuid: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub project: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "5")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The image or OS definition from which the data was installed.
+    #[prost(string, optional, tag = "6")]
+    pub os: ::core::option::Option<::prost::alloc::string::String>,
+    /// The disk, snapshot, image or volume, or the ID of the backup.
+    #[prost(string, optional, tag = "7")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, optional, tag = "8")]
+    pub generation: ::core::option::Option<u32>,
+    #[prost(string, optional, tag = "9")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "10")]
+    pub remote: ::core::option::Option<::prost::alloc::string::String>,
+    /// The location of the remote, or the path of the directory.
+    #[prost(string, optional, tag = "11")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "12")]
+    pub digest: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EffectRule {
+    /// As gnt-firewall writes it.
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+    /// in or out.
+    #[prost(string, tag = "2")]
+    pub direction: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub protocol: ::prost::alloc::string::String,
+    /// Empty for a protocol without ports.
+    #[prost(message, repeated, tag = "4")]
+    pub ports: ::prost::alloc::vec::Vec<EffectPorts>,
+    /// The peer is either prefixes or a security group.
+    #[prost(string, repeated, tag = "5")]
+    pub prefixes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// An inclusive range.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EffectPorts {
+    #[prost(uint32, tag = "1")]
+    pub first: u32,
+    #[prost(uint32, tag = "2")]
+    pub last: u32,
+}
 /// The next part of a file: a run of zeros, and then data. It is never empty.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FileChunk {
@@ -13008,7 +13310,7 @@ pub mod placement_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PreviewResponse {
     /// The kinds of its effects, for example destroy-data.
     #[prost(string, repeated, tag = "1")]
@@ -13019,6 +13321,11 @@ pub struct PreviewResponse {
     /// What the trash would keep of the destroyed data, and what not.
     #[prost(string, repeated, tag = "3")]
     pub trash: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The effects as data, and the number of those that did not fit.
+    #[prost(message, repeated, tag = "4")]
+    pub effect_details: ::prost::alloc::vec::Vec<Effect>,
+    #[prost(uint32, tag = "5")]
+    pub effects_omitted: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitRequest {
@@ -13944,6 +14251,8 @@ pub struct ClusterModify {
     pub allow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "43")]
     pub disallow_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "50")]
+    pub hook_modes: ::prost::alloc::vec::Vec<HookMode>,
 }
 /// A change of what holds in one directory of hooks.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -19605,9 +19914,15 @@ pub struct GetInstanceLogRequest {
     /// Default: its primary node.
     #[prost(string, optional, tag = "2")]
     pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// As in SubmitRequest.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InstanceConsoleInput {
+    /// As in SubmitRequest. Only that of the first message counts.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
     #[prost(oneof = "instance_console_input::Input", tags = "1, 2")]
     pub input: ::core::option::Option<instance_console_input::Input>,
 }
@@ -20361,6 +20676,11 @@ pub struct ExplainResponse {
     /// What the job would do, as imperative phrases.
     #[prost(string, repeated, tag = "8")]
     pub effects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The same effects as data, and the number of those that did not fit.
+    #[prost(message, repeated, tag = "9")]
+    pub effect_details: ::prost::alloc::vec::Vec<Effect>,
+    #[prost(uint32, tag = "10")]
+    pub effects_omitted: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExplainedPhase {
@@ -22240,12 +22560,14 @@ pub struct PlannedStep {
     #[prost(bool, tag = "5")]
     pub destroys_data: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PlanRefusal {
     #[prost(string, tag = "1")]
     pub message: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub cause: ::core::option::Option<ErrorCause>,
+    #[prost(message, optional, tag = "3")]
+    pub info: ::core::option::Option<ErrorInfo>,
 }
 /// Generated client implementations.
 pub mod desired_state_service_client {
@@ -24279,10 +24601,13 @@ pub struct AddSilenceRequest {
     #[prost(string, tag = "5")]
     pub reason: ::prost::alloc::string::String,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveSilenceRequest {
     #[prost(uint64, tag = "1")]
     pub id: u64,
+    /// As in SubmitRequest.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Silence {
@@ -24418,6 +24743,9 @@ pub struct TargetRequest {
     /// For TestTarget: the message has the content of an alarm for a dead node with 200 guests.
     #[prost(bool, tag = "2")]
     pub large: bool,
+    /// As in SubmitRequest.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetTargetRequest {
@@ -24432,6 +24760,9 @@ pub struct SetTargetRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// As in SubmitRequest.
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TargetInfo {
@@ -25537,6 +25868,892 @@ pub mod notification_service_server {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HookOrigin {
+    /// A UUID that the origin's node daemon has drawn; all zeros for a node that has never had scripts to copy.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Of the newest version's list.
+    #[prost(string, tag = "3")]
+    pub digest: ::prost::alloc::string::String,
+    /// As DIRECTORY/SCRIPT.
+    #[prost(string, repeated, tag = "4")]
+    pub scripts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadHookOriginRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadHookOriginResponse {
+    #[prost(message, optional, tag = "1")]
+    pub origin: ::core::option::Option<HookOrigin>,
+    /// The files that are too large or cannot be read, each with the reason. At most 20.
+    #[prost(string, repeated, tag = "2")]
+    pub omitted: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetHookOriginsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    /// The most recent master first.
+    #[prost(message, repeated, tag = "2")]
+    pub origins: ::prost::alloc::vec::Vec<HookOrigin>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetHookOriginsResponse {
+    /// This node's own ID as an origin.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// The digests of the versions that it has, by the origins' IDs.
+    #[prost(map = "string, string", tag = "2")]
+    pub versions: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetHookCopyRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(string, tag = "2")]
+    pub origin_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PutHookCopyRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(string, tag = "2")]
+    pub origin_id: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub list: ::core::option::Option<HookSetEntries>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetHookCopyFileRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub sha256: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "3")]
+    pub offset: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PutHookCopyFileRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+    #[prost(message, optional, tag = "2")]
+    pub piece: ::core::option::Option<HookFilePiece>,
+    /// The length of the earlier pieces.
+    #[prost(uint64, tag = "3")]
+    pub offset: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PutHookCopyFileResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckHookCopiesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<CallContext>,
+}
+/// Each list has at most 100 lines.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckHookCopiesResponse {
+    #[prost(string, repeated, tag = "1")]
+    pub errors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "2")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    pub advice: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Generated client implementations.
+pub mod node_hook_copy_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct NodeHookCopyServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl NodeHookCopyServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> NodeHookCopyServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> NodeHookCopyServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            NodeHookCopyServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Takes a snapshot of this node's own scripts and data files, which is the newest version of it as an origin.
+        pub async fn read_hook_origin(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadHookOriginRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadHookOriginResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeHookCopyService/ReadHookOrigin",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.NodeHookCopyService", "ReadHookOrigin"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Names the origins and their scripts. The node deletes all other copies.
+        pub async fn set_hook_origins(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetHookOriginsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetHookOriginsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeHookCopyService/SetHookOrigins",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.NodeHookCopyService", "SetHookOrigins"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// The list of the version that this node has of an origin.
+        pub async fn get_hook_copy(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetHookCopyRequest>,
+        ) -> std::result::Result<tonic::Response<super::HookSetEntries>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeHookCopyService/GetHookCopy",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeHookCopyService", "GetHookCopy"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes a version this node's copy of an origin, unless the node lacks some of its files.
+        pub async fn put_hook_copy(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PutHookCopyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::HookFilesWanted>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeHookCopyService/PutHookCopy",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.NodeHookCopyService", "PutHookCopy"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// A piece of a file, at most 1 MiB.
+        pub async fn get_hook_copy_file(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetHookCopyFileRequest>,
+        ) -> std::result::Result<tonic::Response<super::HookFilePiece>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeHookCopyService/GetHookCopyFile",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.NodeHookCopyService", "GetHookCopyFile"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Takes a piece of a file that PutHookCopy has asked for.
+        pub async fn put_hook_copy_file(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PutHookCopyFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PutHookCopyFileResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeHookCopyService/PutHookCopyFile",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.NodeHookCopyService", "PutHookCopyFile"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Finds what would keep the copies from working if this node were the master.
+        pub async fn check_hook_copies(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckHookCopiesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckHookCopiesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.NodeHookCopyService/CheckHookCopies",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("muster.v1.NodeHookCopyService", "CheckHookCopies"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod node_hook_copy_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with NodeHookCopyServiceServer.
+    pub trait NodeHookCopyService: std::marker::Send + std::marker::Sync + 'static {
+        /// Takes a snapshot of this node's own scripts and data files, which is the newest version of it as an origin.
+        fn read_hook_origin(
+            &self,
+            request: tonic::Request<super::ReadHookOriginRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ReadHookOriginResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Names the origins and their scripts. The node deletes all other copies.
+        fn set_hook_origins(
+            &self,
+            request: tonic::Request<super::SetHookOriginsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::SetHookOriginsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// The list of the version that this node has of an origin.
+        fn get_hook_copy(
+            &self,
+            request: tonic::Request<super::GetHookCopyRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::HookSetEntries>, tonic::Status>> + std::marker::Send;
+        /// Makes a version this node's copy of an origin, unless the node lacks some of its files.
+        fn put_hook_copy(
+            &self,
+            request: tonic::Request<super::PutHookCopyRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::HookFilesWanted>, tonic::Status>> + std::marker::Send;
+        /// A piece of a file, at most 1 MiB.
+        fn get_hook_copy_file(
+            &self,
+            request: tonic::Request<super::GetHookCopyFileRequest>,
+        ) -> impl Future<Output = std::result::Result<tonic::Response<super::HookFilePiece>, tonic::Status>> + std::marker::Send;
+        /// Takes a piece of a file that PutHookCopy has asked for.
+        fn put_hook_copy_file(
+            &self,
+            request: tonic::Request<super::PutHookCopyFileRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::PutHookCopyFileResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Finds what would keep the copies from working if this node were the master.
+        fn check_hook_copies(
+            &self,
+            request: tonic::Request<super::CheckHookCopiesRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::CheckHookCopiesResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    #[derive(Debug)]
+    pub struct NodeHookCopyServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> NodeHookCopyServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for NodeHookCopyServiceServer<T>
+    where
+        T: NodeHookCopyService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.NodeHookCopyService/ReadHookOrigin" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadHookOriginSvc<T: NodeHookCopyService>(pub Arc<T>);
+                    impl<
+                        T: NodeHookCopyService,
+                    > tonic::server::UnaryService<super::ReadHookOriginRequest>
+                    for ReadHookOriginSvc<T> {
+                        type Response = super::ReadHookOriginResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadHookOriginRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeHookCopyService>::read_hook_origin(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadHookOriginSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeHookCopyService/SetHookOrigins" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetHookOriginsSvc<T: NodeHookCopyService>(pub Arc<T>);
+                    impl<
+                        T: NodeHookCopyService,
+                    > tonic::server::UnaryService<super::SetHookOriginsRequest>
+                    for SetHookOriginsSvc<T> {
+                        type Response = super::SetHookOriginsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetHookOriginsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeHookCopyService>::set_hook_origins(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetHookOriginsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeHookCopyService/GetHookCopy" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetHookCopySvc<T: NodeHookCopyService>(pub Arc<T>);
+                    impl<
+                        T: NodeHookCopyService,
+                    > tonic::server::UnaryService<super::GetHookCopyRequest>
+                    for GetHookCopySvc<T> {
+                        type Response = super::HookSetEntries;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetHookCopyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeHookCopyService>::get_hook_copy(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetHookCopySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeHookCopyService/PutHookCopy" => {
+                    #[allow(non_camel_case_types)]
+                    struct PutHookCopySvc<T: NodeHookCopyService>(pub Arc<T>);
+                    impl<
+                        T: NodeHookCopyService,
+                    > tonic::server::UnaryService<super::PutHookCopyRequest>
+                    for PutHookCopySvc<T> {
+                        type Response = super::HookFilesWanted;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PutHookCopyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeHookCopyService>::put_hook_copy(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PutHookCopySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeHookCopyService/GetHookCopyFile" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetHookCopyFileSvc<T: NodeHookCopyService>(pub Arc<T>);
+                    impl<
+                        T: NodeHookCopyService,
+                    > tonic::server::UnaryService<super::GetHookCopyFileRequest>
+                    for GetHookCopyFileSvc<T> {
+                        type Response = super::HookFilePiece;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetHookCopyFileRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeHookCopyService>::get_hook_copy_file(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetHookCopyFileSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeHookCopyService/PutHookCopyFile" => {
+                    #[allow(non_camel_case_types)]
+                    struct PutHookCopyFileSvc<T: NodeHookCopyService>(pub Arc<T>);
+                    impl<
+                        T: NodeHookCopyService,
+                    > tonic::server::UnaryService<super::PutHookCopyFileRequest>
+                    for PutHookCopyFileSvc<T> {
+                        type Response = super::PutHookCopyFileResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PutHookCopyFileRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeHookCopyService>::put_hook_copy_file(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PutHookCopyFileSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.NodeHookCopyService/CheckHookCopies" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckHookCopiesSvc<T: NodeHookCopyService>(pub Arc<T>);
+                    impl<
+                        T: NodeHookCopyService,
+                    > tonic::server::UnaryService<super::CheckHookCopiesRequest>
+                    for CheckHookCopiesSvc<T> {
+                        type Response = super::CheckHookCopiesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckHookCopiesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeHookCopyService>::check_hook_copies(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckHookCopiesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for NodeHookCopyServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.NodeHookCopyService";
+    impl<T> tonic::server::NamedService for NodeHookCopyServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RehearseLossRequest {
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
@@ -25569,6 +26786,63 @@ pub struct RehearsedRecovery {
     /// A hook script is that reason.
     #[prost(bool, tag = "5")]
     pub denied: bool,
+}
+/// Selects post runs. An empty filter selects all.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PostRunFilter {
+    #[prost(uint64, optional, tag = "1")]
+    pub job_id: ::core::option::Option<u64>,
+    /// SCRIPT, DIRECTORY or DIRECTORY/SCRIPT.
+    #[prost(string, optional, tag = "2")]
+    pub script: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListPostRunsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub filter: ::core::option::Option<PostRunFilter>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListPostRunsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub runs: ::prost::alloc::vec::Vec<PostRun>,
+    /// The node that runs them.
+    #[prost(string, tag = "2")]
+    pub master: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PostRun {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+    /// The time at which the job released its locks, in milliseconds since 1970.
+    #[prost(uint64, tag = "2")]
+    pub queued_ms: u64,
+    /// Otherwise it waits or is running.
+    #[prost(bool, tag = "3")]
+    pub failed: bool,
+    /// Of a run that waits: all its directories, separated by blanks.
+    #[prost(string, tag = "4")]
+    pub directory: ::prost::alloc::string::String,
+    /// Unset if the scripts are not known.
+    #[prost(string, optional, tag = "5")]
+    pub script: ::core::option::Option<::prost::alloc::string::String>,
+    /// The cause of the failure.
+    #[prost(string, tag = "6")]
+    pub detail: ::prost::alloc::string::String,
+    /// A later job on the same object, for which the script has succeeded since.
+    #[prost(uint64, optional, tag = "7")]
+    pub overtaken_by: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DismissPostRunsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub filter: ::core::option::Option<PostRunFilter>,
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DismissPostRunsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub dismissed: ::prost::alloc::vec::Vec<PostRun>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RunAgainRequest {
@@ -25869,6 +27143,56 @@ pub mod hook_runs_service_client {
                 .insert(GrpcMethod::new("muster.v1.HookRunsService", "RunAgain"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Lists the post runs of effects that have failed, and then those that wait, each in their order. RunAgain repeats a failed one.
+        pub async fn list_post_runs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListPostRunsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListPostRunsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HookRunsService/ListPostRuns",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HookRunsService", "ListPostRuns"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Forgets failed post runs without repeating them. NOT_FOUND if none matches.
+        pub async fn dismiss_post_runs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DismissPostRunsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DismissPostRunsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.HookRunsService/DismissPostRuns",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.HookRunsService", "DismissPostRuns"));
+            self.inner.unary(req, path, codec).await
+        }
         /// What scripts did for jobs, archived ones included; the newest job first.
         pub async fn list_hook_runs(
             &mut self,
@@ -25999,6 +27323,22 @@ pub mod hook_runs_service_server {
             &self,
             request: tonic::Request<super::RunAgainRequest>,
         ) -> impl Future<Output = std::result::Result<tonic::Response<Self::RunAgainStream>, tonic::Status>> + std::marker::Send;
+        /// Lists the post runs of effects that have failed, and then those that wait, each in their order. RunAgain repeats a failed one.
+        fn list_post_runs(
+            &self,
+            request: tonic::Request<super::ListPostRunsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::ListPostRunsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Forgets failed post runs without repeating them. NOT_FOUND if none matches.
+        fn dismiss_post_runs(
+            &self,
+            request: tonic::Request<super::DismissPostRunsRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DismissPostRunsResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
         /// What scripts did for jobs, archived ones included; the newest job first.
         fn list_hook_runs(
             &self,
@@ -26155,6 +27495,98 @@ pub mod hook_runs_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HookRunsService/ListPostRuns" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListPostRunsSvc<T: HookRunsService>(pub Arc<T>);
+                    impl<
+                        T: HookRunsService,
+                    > tonic::server::UnaryService<super::ListPostRunsRequest>
+                    for ListPostRunsSvc<T> {
+                        type Response = super::ListPostRunsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListPostRunsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HookRunsService>::list_post_runs(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListPostRunsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.HookRunsService/DismissPostRuns" => {
+                    #[allow(non_camel_case_types)]
+                    struct DismissPostRunsSvc<T: HookRunsService>(pub Arc<T>);
+                    impl<
+                        T: HookRunsService,
+                    > tonic::server::UnaryService<super::DismissPostRunsRequest>
+                    for DismissPostRunsSvc<T> {
+                        type Response = super::DismissPostRunsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DismissPostRunsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HookRunsService>::dismiss_post_runs(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DismissPostRunsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -26449,6 +27881,27 @@ pub struct RetryJobResponse {
     pub message: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecideJobRequest {
+    /// The job that waits, or its workflow.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// Otherwise the job is rejected.
+    #[prost(bool, tag = "2")]
+    pub approve: bool,
+    /// Required.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    /// Approval.digest, as the caller has seen it. An approval without it is refused once the job's effects have changed.
+    #[prost(string, optional, tag = "4")]
+    pub digest: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecideJobResponse {
+    /// The effect of the request, in words.
+    #[prost(string, tag = "1")]
+    pub message: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ArchiveJobsRequest {
     /// These jobs; one that can't be archived is named with the reason, and the others are.
     #[prost(uint64, repeated, tag = "1")]
@@ -26517,6 +27970,9 @@ pub struct JobError {
     /// Set for ERROR_KIND_REFUSED, and for a workflow that a refused child has stopped.
     #[prost(message, optional, tag = "4")]
     pub cause: ::core::option::Option<ErrorCause>,
+    /// Set for every kind.
+    #[prost(message, optional, tag = "5")]
+    pub info: ::core::option::Option<ErrorInfo>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Objection {
@@ -26702,6 +28158,14 @@ pub struct Job {
     /// What its plan does, as imperative phrases. Empty in lists, before it has a plan, and in jobs from before 0.4.0.
     #[prost(string, repeated, tag = "41")]
     pub effects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The same effects as data, and the number of those that did not fit.
+    #[prost(message, repeated, tag = "42")]
+    pub effect_details: ::prost::alloc::vec::Vec<Effect>,
+    #[prost(uint32, tag = "43")]
+    pub effects_omitted: u32,
+    /// Set while the job waits for an approval. GetJob also gives a workflow that of its waiting child.
+    #[prost(message, optional, tag = "44")]
+    pub approval: ::core::option::Option<Approval>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Deferral {
@@ -26718,6 +28182,38 @@ pub struct Deferral {
     /// The users who asked for a retry.
     #[prost(string, repeated, tag = "5")]
     pub retried_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Approval {
+    /// The job that waits.
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+    /// If that job is a dry run: the workflow that carries the effects out once they are approved.
+    #[prost(uint64, optional, tag = "2")]
+    pub workflow_id: ::core::option::Option<u64>,
+    /// Identifies the effects.
+    #[prost(string, tag = "3")]
+    pub digest: ::prost::alloc::string::String,
+    /// All of them, as imperative phrases. Empty in lists.
+    #[prost(string, repeated, tag = "4")]
+    pub effects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The scripts that nobody has overruled yet.
+    #[prost(message, repeated, tag = "5")]
+    pub requests: ::prost::alloc::vec::Vec<ApprovalRequest>,
+    /// The time at which the job fails, in milliseconds since 1970.
+    #[prost(uint64, tag = "6")]
+    pub deadline_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ApprovalRequest {
+    #[prost(string, tag = "1")]
+    pub script: ::prost::alloc::string::String,
+    /// The group whose members can decide.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// The first line of the script's output.
+    #[prost(string, tag = "3")]
+    pub words: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HooksGoing {
@@ -27155,6 +28651,31 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("muster.v1.JobService", "RetryJob"));
             self.inner.unary(req, path, codec).await
         }
+        /// Approves or rejects a job that waits for an approval. The caller must be in a group that the job asks.
+        pub async fn decide_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DecideJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DecideJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.JobService/DecideJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.JobService", "DecideJob"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Jobs that are over leave the list; GetJob still finds them.
         pub async fn archive_jobs(
             &mut self,
@@ -27274,6 +28795,14 @@ pub mod job_service_server {
             request: tonic::Request<super::RetryJobRequest>,
         ) -> impl Future<Output = std::result::Result<
             tonic::Response<super::RetryJobResponse>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Approves or rejects a job that waits for an approval. The caller must be in a group that the job asks.
+        fn decide_job(
+            &self,
+            request: tonic::Request<super::DecideJobRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<super::DecideJobResponse>,
             tonic::Status,
         >> + std::marker::Send;
         /// Jobs that are over leave the list; GetJob still finds them.
@@ -27579,6 +29108,51 @@ pub mod job_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RetryJobSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.JobService/DecideJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct DecideJobSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::DecideJobRequest>
+                    for DecideJobSvc<T> {
+                        type Response = super::DecideJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DecideJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::decide_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DecideJobSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -29220,6 +30794,567 @@ pub mod ovf_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "muster.v1.OvfService";
     impl<T> tonic::server::NamedService for OvfServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// The audit starts when this stream ends.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuardAuditInput {
+    #[prost(oneof = "guard_audit_input::Input", tags = "1, 2")]
+    pub input: ::core::option::Option<guard_audit_input::Input>,
+}
+/// Nested message and enum types in `GuardAuditInput`.
+pub mod guard_audit_input {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Input {
+        /// The first message.
+        #[prost(message, tag = "1")]
+        Begin(super::GuardAuditBegin),
+        /// A part of a hook set, with its path below set/. If there is any, that set is tried in place of the cluster's.
+        #[prost(message, tag = "2")]
+        File(super::SentFile),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuardAuditBegin {
+    /// Empty for all.
+    #[prost(string, repeated, tag = "1")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only this script, as DIRECTORY/SCRIPT, or as SCRIPT for every directory.
+    #[prost(string, optional, tag = "2")]
+    pub script: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuardAuditEvent {
+    #[prost(oneof = "guard_audit_event::Event", tags = "1, 2, 3, 4")]
+    pub event: ::core::option::Option<guard_audit_event::Event>,
+}
+/// Nested message and enum types in `GuardAuditEvent`.
+pub mod guard_audit_event {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Event {
+        #[prost(message, tag = "1")]
+        Progress(super::GuardAuditProgress),
+        #[prost(message, tag = "2")]
+        Denial(super::GuardDenial),
+        /// These follow all denials.
+        #[prost(message, tag = "3")]
+        Doubt(super::GuardDoubt),
+        /// The last message.
+        #[prost(message, tag = "4")]
+        Done(super::GuardAuditDone),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuardAuditProgress {
+    #[prost(uint64, tag = "1")]
+    pub done: u64,
+    #[prost(uint64, tag = "2")]
+    pub instances: u64,
+}
+/// A script would deny an instance with these words.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuardDenial {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// The file's name, without a directory.
+    #[prost(string, tag = "2")]
+    pub script: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub directories: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "4")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The script's distinct modes in those directories, such as enforce. They do not affect the audit.
+    #[prost(string, repeated, tag = "5")]
+    pub modes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "6")]
+    pub text: ::prost::alloc::string::String,
+}
+/// Answers that are not known.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuardDoubt {
+    /// The file's name. Unset if a node could run no script at all.
+    #[prost(string, optional, tag = "1")]
+    pub script: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "2")]
+    pub directories: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The number of instances that lack an answer.
+    #[prost(uint64, tag = "4")]
+    pub instances: u64,
+    #[prost(string, tag = "5")]
+    pub reason: ::prost::alloc::string::String,
+    /// All of this in one line.
+    #[prost(string, tag = "6")]
+    pub text: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuardAuditDone {
+    #[prost(uint64, tag = "1")]
+    pub instances: u64,
+    /// The number of answers, known or not. It is 0 if no guard applies.
+    #[prost(uint64, tag = "2")]
+    pub answers: u64,
+    /// Remarks for the caller, such as the nodes that are marked offline.
+    #[prost(string, repeated, tag = "3")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplayRequest {
+    /// It must be the master's node.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// effect-create-post.d, effect-start-post.d or effect-change-firewall-post.d.
+    #[prost(string, tag = "2")]
+    pub directory: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub script: ::prost::alloc::string::String,
+    /// Empty for all.
+    #[prost(string, repeated, tag = "4")]
+    pub instances: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplayEvent {
+    #[prost(oneof = "replay_event::Event", tags = "1, 2, 3")]
+    pub event: ::core::option::Option<replay_event::Event>,
+}
+/// Nested message and enum types in `ReplayEvent`.
+pub mod replay_event {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Event {
+        /// The first message.
+        #[prost(message, tag = "1")]
+        Begun(super::ReplayBegun),
+        #[prost(message, tag = "2")]
+        Instance(super::ReplayedInstance),
+        /// The last message. A replay that cannot go on ends with an error instead.
+        #[prost(message, tag = "3")]
+        Done(super::ReplayDone),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplayBegun {
+    #[prost(uint64, tag = "1")]
+    pub instances: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplayedInstance {
+    #[prost(string, tag = "1")]
+    pub instance: ::prost::alloc::string::String,
+    /// Unset if the instance lacks the directory's effect, or was removed meanwhile.
+    #[prost(message, optional, tag = "2")]
+    pub script: ::core::option::Option<ScriptResult>,
+    #[prost(enumeration = "ScriptClass", tag = "3")]
+    pub class: i32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplayDone {}
+/// Generated client implementations.
+pub mod present_state_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct PresentStateServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl PresentStateServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> PresentStateServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> PresentStateServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            PresentStateServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Runs the guards for each instance in the nodes' sandboxes. It takes no locks, and ends with the caller. An audit of all
+        /// instances by all installed scripts also refreshes the problems of the scheduled audit.
+        pub async fn audit_guards(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::GuardAuditInput>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::GuardAuditEvent>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PresentStateService/AuditGuards",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("muster.v1.PresentStateService", "AuditGuards"));
+            self.inner.streaming(req, path, codec).await
+        }
+        /// Runs one script of an effect's post directory on the master's node, for real, once for each instance. Ends with the caller.
+        pub async fn replay_present_state(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReplayRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ReplayEvent>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/muster.v1.PresentStateService/ReplayPresentState",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "muster.v1.PresentStateService",
+                        "ReplayPresentState",
+                    ),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod present_state_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with PresentStateServiceServer.
+    pub trait PresentStateService: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the AuditGuards method.
+        type AuditGuardsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::GuardAuditEvent, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Runs the guards for each instance in the nodes' sandboxes. It takes no locks, and ends with the caller. An audit of all
+        /// instances by all installed scripts also refreshes the problems of the scheduled audit.
+        fn audit_guards(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::GuardAuditInput>>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<Self::AuditGuardsStream>,
+            tonic::Status,
+        >> + std::marker::Send;
+        /// Server streaming response type for the ReplayPresentState method.
+        type ReplayPresentStateStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ReplayEvent, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Runs one script of an effect's post directory on the master's node, for real, once for each instance. Ends with the caller.
+        fn replay_present_state(
+            &self,
+            request: tonic::Request<super::ReplayRequest>,
+        ) -> impl Future<Output = std::result::Result<
+            tonic::Response<Self::ReplayPresentStateStream>,
+            tonic::Status,
+        >> + std::marker::Send;
+    }
+    #[derive(Debug)]
+    pub struct PresentStateServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> PresentStateServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for PresentStateServiceServer<T>
+    where
+        T: PresentStateService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/muster.v1.PresentStateService/AuditGuards" => {
+                    #[allow(non_camel_case_types)]
+                    struct AuditGuardsSvc<T: PresentStateService>(pub Arc<T>);
+                    impl<
+                        T: PresentStateService,
+                    > tonic::server::StreamingService<super::GuardAuditInput>
+                    for AuditGuardsSvc<T> {
+                        type Response = super::GuardAuditEvent;
+                        type ResponseStream = T::AuditGuardsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::GuardAuditInput>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PresentStateService>::audit_guards(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AuditGuardsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/muster.v1.PresentStateService/ReplayPresentState" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReplayPresentStateSvc<T: PresentStateService>(pub Arc<T>);
+                    impl<
+                        T: PresentStateService,
+                    > tonic::server::ServerStreamingService<super::ReplayRequest>
+                    for ReplayPresentStateSvc<T> {
+                        type Response = super::ReplayEvent;
+                        type ResponseStream = T::ReplayPresentStateStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReplayRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PresentStateService>::replay_present_state(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReplayPresentStateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for PresentStateServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "muster.v1.PresentStateService";
+    impl<T> tonic::server::NamedService for PresentStateServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

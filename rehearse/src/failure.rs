@@ -2,6 +2,7 @@
 
 use std::{fmt::Display, io};
 
+use muster_core::rehearse::TIMEOUTS_MAX;
 use muster_host::error_chain;
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +27,8 @@ pub enum Failure {
     FileName { name: String },
     #[error("a process of its rehearsal was killed externally or ran out of memory")]
     Killed,
+    #[error("it has timed out {TIMEOUTS_MAX} times, and is no longer tried")]
+    GivenUp,
     /// The machine does not do what is needed.
     #[error("{0}")]
     Machine(String),

@@ -13,8 +13,8 @@
 //! whichever is killed. The worker is a new process of the calling program, which must call [`rehearsal_main`] before anything else.
 //!
 //! A rehearsal starts with [`ScratchMachine::begin`]. [`ScratchMachine::run_each`] returns runs with the scripts' output, and the
-//! [`muster_core::rehearse::Scratch`] implementation serves the checks that compare runs. A [`Trial`] tries hook scripts on
-//! recorded cases.
+//! [`muster_core::rehearse::Scratch`] implementation serves the checks that compare runs. [`ScratchMachine::run_in_series`] is
+//! faster where only the answers count. A [`Trial`] tries hook scripts on recorded cases.
 //!
 //! The sandbox guards against accidents, not against malice: a script that runs as root could escape from it.
 
@@ -32,6 +32,8 @@ mod protocol;
 mod rehearsal;
 mod run;
 mod sent_file;
+mod series;
+mod series_queue;
 mod system;
 mod trial;
 mod user_parts;

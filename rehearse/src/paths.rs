@@ -22,5 +22,7 @@ pub(crate) const UPPER: &str = "/dev/shm/run/upper";
 pub(crate) const WORK: &str = "/dev/shm/run/work";
 /// The copy of the machine.
 pub(crate) const ROOT: &str = "/dev/shm/run/root";
+/// The files that the scripts of a series are given.
+pub(crate) const INPUTS: &str = "/dev/shm/run/inputs";
 pub(crate) const STDOUT: &str = "/dev/shm/run/stdout";
 pub(crate) const STDERR: &str = "/dev/shm/run/stderr";

@@ -74,6 +74,8 @@ pub(crate) enum Request {
     /// The bytes with a number.
     Read(Content),
     Run(Vec<WantedRun>),
+    /// Runs each of these once, from the ground, and collects no changes.
+    Series(Vec<Script>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]

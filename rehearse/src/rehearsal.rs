@@ -149,6 +149,29 @@ impl ScratchMachine {
         Ok(())
     }
 
+    /// Runs each script once from the ground, several at a time, and passes each result to `ended` with the script's index.
+    ///
+    /// The results have no paths and no changes. Scripts share a sandbox until one of them may have changed it, so their
+    /// extra files must be data, not programs. A script that keeps timing out fails with [`Failure::GivenUp`].
+    ///
+    /// # Errors
+    /// When the rehearsal is over.
+    pub fn run_in_series(
+        &mut self,
+        scripts: Vec<Script>,
+        mut ended: impl FnMut(usize, Result<ScriptRun, Failure>),
+    ) -> Result<(), RehearsalError> {
+        let count = scripts.len();
+        send(&self.socket, &Request::Series(scripts)).map_err(RehearsalError::Ended)?;
+        for _ in 0..count {
+            let Reply::Ended(index, report) = receive(&self.socket).map_err(RehearsalError::Ended)? else {
+                return Err(unexpected());
+            };
+            ended(index, report.map(ScriptRun::from));
+        }
+        Ok(())
+    }
+
     /// The bytes with a number, of long ones the first mebibyte.
     ///
     /// # Errors

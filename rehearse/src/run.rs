@@ -13,13 +13,14 @@ use rustix::{
     process::{Pid, WaitId, WaitIdOptions, waitid},
     thread::UnshareFlags,
 };
+use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     baseline::{Baseline, Privileges, below, mount_overlay},
     changes::{Before, Comparison},
     contents::{ContentNumbers, Contents},
     failure::{ErrorContext, Failure},
-    init::{WRITTEN_MIB_MAX, run_init},
+    init::{Sandbox, WRITTEN_MIB_MAX},
     layer::{Layer, set_attributes},
     machine::Attributes,
     paths::{DEV, ROOT, RUN, STATE, STDERR, STDOUT, SYS, UPPER, WORK},
@@ -44,15 +45,12 @@ pub(crate) fn run(
     state: &State,
     write_max: Option<u32>,
 ) -> Result<(Report, ContentNumbers), Failure> {
-    unshare(UnshareFlags::NEWNS).doing("create a mount namespace")?;
-    let size = format!("size={WRITTEN_MIB_MAX}m,nr_inodes={WRITTEN_FILES_MAX},mode=0700");
-    let size = std::ffi::CString::new(size).map_err(io::Error::other).doing("mount a tmpfs")?;
-    mount("tmpfs", RUN, "tmpfs", MountFlags::empty(), &*size).doing("mount a tmpfs")?;
+    mount_tmpfs()?;
     let layer = Layer::new(Path::new(STATE), &ground.parts);
     layer.write(state, known, &|dir| ground.attributes(dir)).doing("apply the changes of earlier scripts")?;
     mount_copy(ground, &layer)?;
 
-    let watched = run_in_copy(ground.rights, script, write_max)?;
+    let watched = run_in_copy(ground.rights, |sandbox| sandbox.run(script, write_max))?;
     let mut contents = known.for_run();
     let before = Before { ground, state, layer };
     let mut comparison =
@@ -61,7 +59,7 @@ pub(crate) fn run(
         comparison.directory(&Path::new(UPPER).join(index.to_string()), &part.at)?;
     }
     let changes = comparison.changes;
-    let WatchReport { answer, reason, mut asked, writes } = watched;
+    let WatchReport { answer, reason, mut asked, writes, is_traceless: _ } = watched;
     // Only where it really got longer nothing was asked of it.
     let is_append = |path: &&PathBuf| matches!(changes.get(*path), Some(Change::Append(_)));
     asked.paths.extend(asked.appended.iter().filter(|path| !is_append(path)).cloned());
@@ -74,12 +72,21 @@ pub(crate) fn run(
         outside: asked.outside,
         writes,
     };
-    let output = |path| output(Path::new(path)).doing("read the script's output");
+    let output =
+        |path: &str| File::open(path).and_then(|file| output(&file)).doing("read the script's output");
     Ok((Report { run, reason, stdout: output(STDOUT)?, stderr: output(STDERR)? }, contents.numbers))
 }
 
+/// Gives this process a mount namespace, and the tmpfs that takes all writes of its sandbox.
+pub(crate) fn mount_tmpfs() -> Result<(), Failure> {
+    unshare(UnshareFlags::NEWNS).doing("create a mount namespace")?;
+    let size = format!("size={WRITTEN_MIB_MAX}m,nr_inodes={WRITTEN_FILES_MAX},mode=0700");
+    let size = std::ffi::CString::new(size).map_err(io::Error::other).doing("mount a tmpfs")?;
+    mount("tmpfs", RUN, "tmpfs", MountFlags::empty(), &*size).doing("mount a tmpfs")
+}
+
 /// Mounts the copy: an overlay for each part of the machine, and what the kernel makes up.
-fn mount_copy(ground: &Baseline, state: &Layer<'_>) -> Result<(), Failure> {
+pub(crate) fn mount_copy(ground: &Baseline, state: &Layer<'_>) -> Result<(), Failure> {
     fs::create_dir_all(ROOT).doing("create a directory on the tmpfs")?;
     for (index, part) in ground.parts.iter().enumerate() {
         let (upper, work) =
@@ -110,8 +117,11 @@ fn mount_copy(ground: &Baseline, state: &Layer<'_>) -> Result<(), Failure> {
     mount_bind_recursive(SYS, place("/sys")).doing("mount /sys in the sandbox")
 }
 
-/// Runs the script in namespaces of its own. When this comes back, none of its processes is left.
-fn run_in_copy(rights: Privileges, script: &Script, write_max: Option<u32>) -> Result<WatchReport, Failure> {
+/// Calls a function in the init process of new namespaces. When this comes back, none of their processes is left.
+pub(crate) fn run_in_copy<T: Serialize + DeserializeOwned>(
+    rights: Privileges,
+    inside: impl FnOnce(&Sandbox) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     let mut namespaces = UnshareFlags::NEWNS
         | UnshareFlags::NEWPID
         | UnshareFlags::NEWNET
@@ -128,7 +138,7 @@ fn run_in_copy(rights: Privileges, script: &Script, write_max: Option<u32>) -> R
     {
         Fork::Child => {
             drop((begin, answer));
-            send_result(script, write_max, go, tell);
+            send_result(&Sandbox::enter(go).and_then(|sandbox| inside(&sandbox)), tell);
             std::process::exit(0)
         }
         Fork::Parent(pid) => {
@@ -138,20 +148,19 @@ fn run_in_copy(rights: Privileges, script: &Script, write_max: Option<u32>) -> R
     }
 }
 
-fn send_result(script: &Script, write_max: Option<u32>, go: PipeReader, mut tell: PipeWriter) {
-    let result = run_init(script, write_max, go);
+fn send_result<T: Serialize>(result: &Result<T, Failure>, mut tell: PipeWriter) {
     // Without an answer the parent says that this process was killed.
-    if let Ok(bytes) = postcard::to_vec(&result) {
+    if let Ok(bytes) = postcard::to_vec(result) {
         let _nobody_listens = tell.write_all(&bytes);
     }
 }
 
-fn receive_result(
+fn receive_result<T: DeserializeOwned>(
     rights: Privileges,
     pid: Pid,
     mut begin: PipeWriter,
     mut answer: PipeReader,
-) -> Result<WatchReport, Failure> {
+) -> Result<T, Failure> {
     if rights == Privileges::Root {
         for map in ["uid_map", "gid_map"] {
             fs::write(format!("/proc/{}/{map}", pid.as_raw_pid()), "0 0 4294967295\n")
@@ -167,11 +176,11 @@ fn receive_result(
 }
 
 /// The first and the last part of a file.
-fn output(path: &Path) -> io::Result<Output> {
-    let mut file = File::open(path)?;
+pub(crate) fn output(mut file: &File) -> io::Result<Output> {
+    file.rewind()?;
     let total_bytes = file.metadata()?.len();
     let (mut head, mut tail) = (Vec::new(), Vec::new());
-    (&file).take(OUTPUT_BYTES_MAX).read_to_end(&mut head)?;
+    file.take(OUTPUT_BYTES_MAX).read_to_end(&mut head)?;
     file.seek(SeekFrom::Start(total_bytes.saturating_sub(OUTPUT_BYTES_MAX).max(OUTPUT_BYTES_MAX)))?;
     file.take(OUTPUT_BYTES_MAX).read_to_end(&mut tail)?;
     Ok(Output { head, tail, total_bytes })

@@ -24,6 +24,7 @@ use rustix::{
         set_parent_process_death_signal, waitid,
     },
 };
+use serde::de::DeserializeOwned;
 
 use crate::{
     contents::{ContentNumbers, Contents},
@@ -32,6 +33,8 @@ use crate::{
     prepare::{CommonSetup, prepare, without_links},
     protocol::{READ_BYTES_MAX, Reply, Report, Request, Script, WantedRun, receive, send},
     run::run,
+    series::{SERIES_TIME_MAX, run_series},
+    series_queue::SeriesQueue,
 };
 
 /// The argument that makes a program the process of a rehearsal.
@@ -77,6 +80,8 @@ struct Worker<'a> {
     socket: &'a UnixStream,
     /// By their place in the request.
     waiting: VecDeque<(usize, WantedRun)>,
+    series: SeriesQueue,
+    /// A series has the place of its first script.
     running: BTreeMap<usize, RunInProgress>,
     running_max: usize,
 }
@@ -95,6 +100,7 @@ impl<'a> Worker<'a> {
             prepared,
             socket,
             waiting: VecDeque::new(),
+            series: SeriesQueue::default(),
             running: BTreeMap::new(),
             running_max: std::thread::available_parallelism().map_or(1, std::num::NonZero::get).min(RUNS_MAX),
         })
@@ -130,11 +136,45 @@ impl<'a> Worker<'a> {
                     Err(failure) => send(self.socket, &Reply::Ended(place, Err(failure)))?,
                 }
             }
+            self.start_series()?;
             if self.wait()? {
                 self.answer(receive(self.socket)?)?;
             }
             self.collect()?;
         }
+    }
+
+    /// Starts as many series as there is room for.
+    fn start_series(&mut self) -> io::Result<()> {
+        for place in self.series.take_given_up() {
+            send(self.socket, &Reply::Ended(place, Err(Failure::GivenUp)))?;
+        }
+        while self.running.len() < self.running_max
+            && let Some(place) = self.series.begin_next(self.running_max)
+        {
+            let scripts = self.series.scripts_of(place);
+            let longest = scripts.iter().map(|script| script.time_max).max().unwrap_or_default();
+            let run = || run_series(&self.prepared.ground, &scripts);
+            let started = start_process(place, SERIES_TIME_MAX + longest, run).doing("start a process");
+            match started {
+                Ok(run) => drop(self.running.insert(place, run)),
+                Err(failure) => self.end_series(place, Err(failure))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the reports of a series. The failure of a whole series counts as that of its first script.
+    fn end_series(
+        &mut self,
+        first: usize,
+        result: Result<Vec<Result<Report, Failure>>, Failure>,
+    ) -> io::Result<()> {
+        let reports = result.unwrap_or_else(|failure| vec![Err(failure)]);
+        for (place, report) in self.series.end(first, reports) {
+            send(self.socket, &Reply::Ended(place, report.map(Box::new)))?;
+        }
+        Ok(())
     }
 
     /// Waits until there is something to do; whether it is a request.
@@ -162,6 +202,10 @@ impl<'a> Worker<'a> {
                 self.waiting.extend(runs.into_iter().enumerate());
                 Ok(())
             }
+            Request::Series(scripts) => {
+                self.series.fill(scripts);
+                Ok(())
+            }
         }
     }
 
@@ -179,19 +223,8 @@ impl<'a> Worker<'a> {
         state: &State,
         write_max: Option<u32>,
     ) -> io::Result<RunInProgress> {
-        let parent = getpid();
-        match fork()? {
-            Fork::Child => {
-                let run = || run(&self.prepared.ground, &self.contents, script, state, write_max);
-                let _no_result = run_alone(parent, place, run);
-                std::process::exit(0)
-            }
-            Fork::Parent(pid) => {
-                let process = pidfd_open(pid, PidfdFlags::empty())?;
-                let until = Instant::now() + script.time_max + GRACE + RUN_TIME_MORE;
-                Ok(RunInProgress { pid, process, until })
-            }
-        }
+        let run = || run(&self.prepared.ground, &self.contents, script, state, write_max);
+        start_process(place, script.time_max, run)
     }
 
     /// Answers for the runs that have ended, and ends those that take too long.
@@ -208,6 +241,10 @@ impl<'a> Worker<'a> {
         }
         for place in ended {
             self.running.remove(&place);
+            if self.series.is_running(place) {
+                self.end_series(place, take_result(place))?;
+                continue;
+            }
             let report = self.report(place).map(Box::new);
             send(self.socket, &Reply::Ended(place, report))?;
         }
@@ -215,16 +252,38 @@ impl<'a> Worker<'a> {
     }
 
     fn report(&mut self, place: usize) -> Result<Report, Failure> {
-        let file = result_file(place);
-        // Without a result its process was killed.
-        let bytes = fs::read(&file).map_err(|_| Failure::Killed)?;
-        fs::remove_file(&file).doing("remove a result file")?;
-        let result: Result<(Report, ContentNumbers), Failure> =
-            postcard::from_bytes(&bytes).map_err(|_| Failure::Killed)?;
-        let (mut report, numbers) = result?;
+        let (mut report, numbers): (Report, ContentNumbers) = take_result(place)?;
         self.contents.translate(&mut report.run, &numbers).ok_or(Failure::Killed)?;
         Ok(report)
     }
+}
+
+/// Calls a function in a new process, which leaves the result for [`take_result`].
+fn start_process<T: serde::Serialize>(
+    place: usize,
+    time_max: Duration,
+    run: impl FnOnce() -> Result<T, Failure>,
+) -> io::Result<RunInProgress> {
+    let parent = getpid();
+    match fork()? {
+        Fork::Child => {
+            let _no_result = run_alone(parent, place, run);
+            std::process::exit(0)
+        }
+        Fork::Parent(pid) => {
+            let process = pidfd_open(pid, PidfdFlags::empty())?;
+            let until = Instant::now() + time_max + GRACE + RUN_TIME_MORE;
+            Ok(RunInProgress { pid, process, until })
+        }
+    }
+}
+
+fn take_result<T: DeserializeOwned>(place: usize) -> Result<T, Failure> {
+    let file = result_file(place);
+    // Without a result its process was killed.
+    let bytes = fs::read(&file).map_err(|_| Failure::Killed)?;
+    fs::remove_file(&file).doing("remove a result file")?;
+    postcard::from_bytes(&bytes).unwrap_or(Err(Failure::Killed))
 }
 
 fn result_file(place: usize) -> PathBuf {

@@ -136,6 +136,9 @@ class Cluster:
         finally:
             for path in paths.values():
                 path.unlink()
+            if len(self.daemons) > 1:
+                # The listing ends the candidates' copies at once, instead of at the master's next poll.
+                self.gnt("hooks list")
 
     @contextmanager
     def dead_master(self):

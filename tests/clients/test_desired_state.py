@@ -59,15 +59,17 @@ def test_the_guard_of_the_last_step_sees_the_earlier_ones_and_prevents_all(clust
     assert current(admin, name).serial == plan.instance.serial
 
 
-def test_w6_a_step_that_would_be_deferred_passes_the_dry_run_and_then_waits(cluster, admin):
+def test_w6_a_deferred_step_warns_in_a_dry_run_and_holds_back_the_first_step(cluster, admin):
     create(admin, "deferred")
     cluster.gnt("hooks policy set disk-grow-pre.d defer=yes")
     plan = admin.plan_instance({"name": "deferred", "notes": "x", "disks": [{"size": "2M"}]})
     with cluster.hook("disk-grow-pre.d", "echo needs approval; exit 75"):
         assert "needs approval" in str(admin.warnings(admin.apply(plan, dry_run=True)))
         job = admin.submit(plan.submit)
-        step = wait_for("the children", lambda: admin.job(job).child_jobs)[-1]
+        step = wait_for("the children", lambda: admin.job(job).child_jobs)[0]
         wait_for("the deferral", lambda: admin.job(step).phase == "deferred")
+        assert admin.job(step).dry_run
+        assert current(admin, "deferred").notes == ""
     cluster.gnt(f"job retry {step}")
     admin.wait(job)
     assert current(admin, "deferred").disks[0].size_mib == 2

@@ -116,6 +116,16 @@ def described(cluster, name="web1"):
         return muster.describe(client.plan_instance({"name": name}).current_instance)
 
 
+def test_the_reason_comes_from_the_provider_block_or_the_environment(tofu, cluster):
+    tofu.env |= {"MUSTER_REASON": "CHG-1"}
+    tofu.guest()
+    tofu(APPLY)
+    assert cluster.jobs()[-1]["reason"] == "CHG-1"
+    tofu.write('provider "muster" { reason = "CHG-2" }')
+    tofu(DESTROY)
+    assert cluster.jobs()[-1]["reason"] == "CHG-2"
+
+
 def test_the_manuals_example_is_applied_grown_imported_and_destroyed(tofu, cluster):
     example = manual('resource "muster_image"')
     tofu.write(example)

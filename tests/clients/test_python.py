@@ -71,6 +71,7 @@ def test_the_manuals_examples_work_with_a_confined_token(cluster, package_dir):
         assert example("plan_instance", exits=1).stderr == "50-guard on node1 says: no ticket\n"
     assert "done in job" in example("plan_instance").stdout
     assert example("plan_instance").stdout == "nothing to change\n"
+    assert example("effect_details").stdout.endswith("['web']\n")
     assert "shutdown of web1 has succeeded" in example("client.submit").stdout
     wait_for("the event", lambda: "web1 ADMIN_down" in example("client.events").stdout)
 

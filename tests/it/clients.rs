@@ -45,6 +45,11 @@ fn api() {
 }
 
 #[test]
+fn standard_grpc() {
+    pytest("test_standard_grpc.py");
+}
+
+#[test]
 fn desired_state() {
     pytest("test_desired_state.py");
 }

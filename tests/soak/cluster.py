@@ -79,6 +79,10 @@ class Cluster:
             await self.insist(f"user add {project} --no-password")
             await self.insist(f"grant add --user {project} --project {project} --role operator")
             self.tokens[project] = output(await self.gnt(f"token add {project} soak")).strip()
+        for user in ["remover", "approvers"]:
+            await self.insist(f"user add {user} --no-password --groups {user}")
+            await self.insist(f"grant add --user {user} --role operator")
+            self.tokens[user] = output(await self.gnt(f"token add {user} soak")).strip()
 
     async def down(self):
         await self.run("muster-devcluster", "down")

@@ -5,6 +5,7 @@ import re
 import actions
 import checks
 import firewall
+import guards  # noqa: F401 (registers its action)
 import trash
 import writer
 from cluster import UUID

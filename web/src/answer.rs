@@ -94,6 +94,7 @@ impl From<Error> for Refusal {
         let status = match error {
             Error::Usage(_) => StatusCode::BAD_REQUEST,
             Error::Refused(_) if error.is_permission_denied() => StatusCode::FORBIDDEN,
+            Error::Denied { .. } => StatusCode::FORBIDDEN,
             Error::Refused(_) => StatusCode::CONFLICT,
             Error::Unreachable(_) => StatusCode::SERVICE_UNAVAILABLE,
         };

@@ -13,7 +13,7 @@ use muster_core::{
 
 use super::{
     amounts,
-    common::{DeletionFlags, ListFlags, OperationFlags, ShutdownTimeout},
+    common::{DeletionFlags, ListFlags, OperationFlags, ReasonFlag, ShutdownTimeout},
     ganeti::{self, NoPrompt},
     hardware::NewInstance,
     list::BackupQuery,
@@ -54,6 +54,8 @@ pub(crate) enum BackupVerb {
         /// A file system's name, and a path within it
         #[arg(value_name = "PATH", default_value = "/", value_parser = GuestPath::parse)]
         path: GuestPath,
+        #[command(flatten)]
+        reason: ReasonFlag,
         #[command(flatten)]
         backup: ChoiceFlags,
         #[command(flatten)]
@@ -240,6 +242,8 @@ pub(crate) struct GetFileFlags {
     /// A file system's name, and a path within it
     #[arg(value_name = "PATH", value_parser = GuestPath::parse)]
     pub(crate) path: GuestPath,
+    #[command(flatten)]
+    pub(crate) reason: ReasonFlag,
     #[command(flatten)]
     pub(crate) backup: ChoiceFlags,
     /// Write to this file, which appears only once it is complete [default: standard output]

@@ -45,6 +45,21 @@ impl ConnectionFlags {
     }
 }
 
+/// The flag of a request that is no job, but that guards see.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct ReasonFlag {
+    /// Reason for the request; passed to hook scripts and recorded in the audit trail
+    #[arg(long, value_name = "TEXT", value_parser = values::reason, allow_hyphen_values = true)]
+    reason: Option<String>,
+}
+
+impl ReasonFlag {
+    /// Returns the reason. An empty one is not sent, so a cluster that is being upgraded takes the request.
+    pub(crate) fn text(&self) -> String {
+        self.reason.clone().unwrap_or_default()
+    }
+}
+
 /// Flags of every operation.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Operation")]

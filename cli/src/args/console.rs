@@ -3,7 +3,7 @@
 use clap::{ArgGroup, Args};
 use muster_core::names::{InstanceName, NodeName};
 
-use super::values;
+use super::{common::ReasonFlag, values};
 
 /// The instance, and the choice between its serial console, its screen and its logs.
 #[derive(Debug, Args)]
@@ -33,6 +33,8 @@ pub(crate) struct ConsoleArgs {
     /// With --vnc or --log: print the result as JSON
     #[arg(long, requires = "console_result")]
     pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) reason: ReasonFlag,
 }
 
 fn port(text: &str) -> Result<u16, String> {

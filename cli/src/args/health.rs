@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Subcommand};
 use muster_core::names::{InstanceName, NodeName};
 
-use super::{AsJson, ListFlags, amounts, values};
+use super::{AsJson, ListFlags, amounts, common::ReasonFlag, values};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum HealthVerb {
@@ -37,6 +37,8 @@ pub(crate) enum SilenceVerb {
         /// Its number
         #[arg(value_parser = amounts::silence)]
         id: u64,
+        #[command(flatten)]
+        reason: ReasonFlag,
     },
 }
 
@@ -58,7 +60,7 @@ pub(crate) struct SilenceFlags {
     /// How long, such as 30m or 7d
     #[arg(long = "for", value_name = "DURATION", value_parser = amounts::duration, allow_hyphen_values = true)]
     pub(crate) duration: Duration,
-    /// A note for other operators
+    /// A note for other operators; also passed to hook scripts
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: Option<String>,
     #[command(flatten)]

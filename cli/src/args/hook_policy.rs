@@ -36,7 +36,8 @@ Settings:
   defer=on|off                 exit code 75 defers the job instead of denying it (only in -pre.d directories)
   defer_interval=DURATION      pause before the scripts of a deferred job run again; default 1m
   defer_deadline=DURATION      time after which a job that is still deferred fails; default 24h
-  redeliver=on|off             deliver the runs that a node missed when it returns (only in -post.d directories)
+  redeliver=on|off             deliver the runs that a node missed when it returns, or for an
+                               effect, repeat failed runs (only in -post.d)
 
 A key may also be given by the name of the cluster's parameter: hook_timeout=allow.
 
@@ -61,4 +62,17 @@ Example:
         #[command(flatten)]
         operation: OperationFlags,
     },
+}
+
+/// Flags of `gnt-hooks mode`.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct ModeFlags {
+    /// The guard, as SCRIPT for all directories or as DIR/SCRIPT for one
+    #[arg(value_name = "SCRIPT")]
+    pub(crate) script: String,
+    /// enforce, warn or approve=GROUP
+    #[arg(value_name = "MODE")]
+    pub(crate) mode: muster_core::hooks::ScriptMode,
+    #[command(flatten)]
+    pub(crate) operation: OperationFlags,
 }

@@ -1,7 +1,7 @@
 //! Arguments of `gnt-hooks run` and `gnt-hooks history`.
 
 use clap::Args;
-use muster_core::names::NodeName;
+use muster_core::names::{InstanceName, NodeName};
 use muster_core::{history::ScriptPattern, hooks::HookPhase};
 
 use super::{
@@ -19,9 +19,16 @@ pub(crate) struct RunFlags {
     /// The script, for example instance-start-pre.d/10-quota; the directory must belong to the job's operation
     #[arg(value_name = "DIR/SCRIPT", value_parser = script_path)]
     pub(crate) script: ScriptPath,
+    /// With --present, only these instances
+    #[arg(value_name = "INSTANCE", value_parser = values::instance, conflicts_with = "from_job")]
+    pub(crate) instances: Vec<InstanceName>,
     /// The job whose recorded environment is used; it may be archived
     #[arg(long, value_name = "JOB", value_parser = values::job, allow_hyphen_values = true)]
-    pub(crate) from_job: u64,
+    #[arg(required_unless_present = "present")]
+    pub(crate) from_job: Option<u64>,
+    /// Run a post script of an effect once for each existing instance instead, as if it had just been created
+    #[arg(long, conflicts_with = "from_job")]
+    pub(crate) present: bool,
     #[command(flatten)]
     pub(crate) json: AsJson,
 }

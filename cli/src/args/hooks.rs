@@ -8,10 +8,11 @@ use muster_core::names::NodeName;
 
 use super::{
     caller::CallerFlags,
-    common::{AsJson, ListFlags},
+    common::{AsJson, ListFlags, ReasonFlag},
+    hook_audit::GuardAuditFlags,
     hook_cases::{CaseFlags, RehearseFlags},
     hook_policy::PolicyVerb,
-    hook_runs::{HistoryFlags, RunFlags},
+    hook_runs::{HistoryFlags, RunFlags, ScriptPath, script_path},
     values,
 };
 
@@ -36,14 +37,18 @@ Examples:
 
 Values that are unknown until the operation is submitted, such as GANETI_JOB_ID, are shown in <angle brackets>.")]
     Explain(ExplainFlags),
-    /// Re-run one script on a node, with real effects, in the environment recorded for a job; exit code 1 if it fails (admin only)
+    /// Re-run one script on a node, with real effects, in the environment recorded for a job or for each existing
+    /// instance; exit code 1 if it fails (admin only)
     #[command(after_help = "\
 Examples:
   gnt-hooks run node2 instance-start-pre.d/10-quota --from-job 17
   gnt-hooks run --json node1 global-post.d/50-log --from-job 17
+  gnt-hooks run --present node1 effect-create-post.d/80-inventory
 
 DIR is one of the job's directories (PREFIX-pre.d, -post.d, -failed.d), global-pre.d or global-post.d. Variables set by the node
-(GANETI_HOST_NAME, GANETI_DATA_DIR, ...) have their current values; files such as GANETI_POST_NODES_PATH are re-created.")]
+(GANETI_HOST_NAME, GANETI_DATA_DIR, ...) have their current values; files such as GANETI_POST_NODES_PATH are re-created.
+
+With --present, NODE is the master, and DIR is effect-create-post.d, effect-start-post.d or effect-change-firewall-post.d.")]
     Run(RunFlags),
     /// List script runs, newest first, including those of archived jobs
     #[command(after_help = "\
@@ -63,6 +68,16 @@ Examples:
 
 Nothing on the nodes is changed, and the scripts have no access to the network, daemons or other processes.")]
     Rehearse(RehearseFlags),
+    /// Show each existing instance to the guards in a sandbox, as if it were being created, and list those that they would
+    /// deny. Exit code 1 if there are any, 4 if a script cannot be judged (admin only)
+    #[command(after_help = "\
+Examples:
+  gnt-hooks audit
+  gnt-hooks audit --script 60-memory-limit web1 web2
+  gnt-hooks audit --set ~/hooks --json
+
+Nothing on the nodes is changed, and the scripts have no access to the network, daemons or other processes.")]
+    Audit(GuardAuditFlags),
     /// Print the recorded hook environments and results of finished jobs as JSON, for gnt-hooks rehearse --cases (admin only)
     Cases(CaseFlags),
     /// Distribute the scripts in the master's hooks_source directory to all nodes; exit code 1 if a node was not updated
@@ -75,9 +90,45 @@ Nothing on the nodes is changed, and the scripts have no access to the network, 
         #[command(flatten)]
         list: ListFlags,
     },
+    /// Delete the master candidates' copies of a former master's scripts; no hook can deny this (admin only)
+    #[command(after_help = "\
+Examples:
+  gnt-hooks forget node1
+  gnt-hooks forget node1 global-pre.d/15-freeze
+
+The originals stay, and are copied again only if their host becomes the master again.")]
+    Forget {
+        /// The full name of the node that has or had the originals
+        #[arg(value_name = "NODE", value_parser = values::node)]
+        node: NodeName,
+        /// Only this script, for example global-pre.d/15-freeze
+        #[arg(value_name = "DIR/SCRIPT", value_parser = script_path)]
+        script: Option<ScriptPath>,
+        #[command(flatten)]
+        json: AsJson,
+    },
     /// Manage per-directory rules for exit codes, timeouts and unreachable nodes
     #[command(subcommand)]
     Policy(PolicyVerb),
+    /// Set what a guard's denial does: stop the job, only warn, or make the job wait for an approval
+    #[command(after_help = "\
+Modes:
+  enforce         the job is denied; this is the default
+  warn            the denial is shown and recorded, and the job goes on
+  approve=GROUP   the job waits until a member of GROUP runs gnt-job approve or gnt-job reject
+
+Examples:
+  gnt-hooks mode 60-memory-limit warn
+  gnt-hooks mode effect-destroy-data-pre.d/30-ask-first approve=dba")]
+    Mode(super::ModeFlags),
+    /// List the guards that have a mode other than the default
+    Modes {
+        #[command(flatten)]
+        list: ListFlags,
+    },
+    /// List, repeat or dismiss the post runs of effects that have failed
+    #[command(subcommand)]
+    Post(super::PostVerb),
     /// Create all hook directories on this host, each with a README and a disabled example; existing files are kept
     Init {
         /// The hooks directory [default: from the node daemon's configuration]
@@ -125,6 +176,8 @@ pub(crate) struct SyncFlags {
     /// Sync even if the rehearsal finds changed outcomes or cannot run
     #[arg(short, long, requires = "rehearse")]
     pub(crate) force: bool,
+    #[command(flatten)]
+    pub(crate) reason: ReasonFlag,
     #[command(flatten)]
     pub(crate) json: AsJson,
 }

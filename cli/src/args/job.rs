@@ -35,6 +35,16 @@ pub(crate) enum JobVerb {
         #[command(flatten)]
         json: AsJson,
     },
+    /// Approve a job that a guard holds back; you must be in the group that it asks, and not its submitter
+    Approve {
+        #[command(flatten)]
+        decision: DecisionFlags,
+        /// Approve only if the job's effects have this digest, which `gnt-job info` shows
+        #[arg(long, value_name = "DIGEST")]
+        effects: Option<String>,
+    },
+    /// Reject a job that waits for an approval; it ends as denied
+    Reject(DecisionFlags),
     /// Retry the failed undo steps of a job, and release the locks of a blocked job
     Repair {
         /// The job
@@ -75,4 +85,17 @@ pub(crate) enum JobVerb {
         #[command(flatten)]
         json: AsJson,
     },
+}
+
+/// Flags of `gnt-job approve` and `gnt-job reject`.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct DecisionFlags {
+    /// The job, or the running workflow of which it is a part
+    #[arg(value_name = "ID", value_parser = values::job, allow_negative_numbers = true)]
+    pub(crate) id: u64,
+    /// Reason for the decision; stored with the job and in the audit trail
+    #[arg(long, value_name = "TEXT", value_parser = values::reason, allow_hyphen_values = true)]
+    pub(crate) reason: String,
+    #[command(flatten)]
+    pub(crate) json: AsJson,
 }

@@ -21,8 +21,10 @@ mod hardware;
 pub(crate) mod health;
 mod hint_table;
 mod hints;
+mod hook_audit;
 mod hook_cases;
 mod hook_policy;
+mod hook_posts;
 mod hook_runs;
 mod hooks;
 pub(crate) mod import;
@@ -82,8 +84,10 @@ pub(crate) use diagnostics::{BurninFlags, ReportFlags};
 pub(crate) use ganeti::NoConflictsCheck;
 pub(crate) use group::{GroupOperation, GroupVerb};
 pub(crate) use hardware::{InstanceChanges, InstanceParameters, NewInstance};
+pub(crate) use hook_audit::GuardAuditFlags;
 pub(crate) use hook_cases::{CaseFlags, RehearseFlags};
-pub(crate) use hook_policy::{PolicyOperation, PolicyVerb};
+pub(crate) use hook_policy::{ModeFlags, PolicyOperation, PolicyVerb};
+pub(crate) use hook_posts::{PostFilter, PostVerb};
 #[cfg(test)]
 pub(crate) use hook_runs::ScriptPath;
 pub(crate) use hook_runs::{HistoryFlags, RunFlags};
@@ -91,7 +95,7 @@ pub(crate) use hooks::{ExplainFlags, HooksVerb, HostFlags, SyncFlags, VersionFla
 pub(crate) use instance::{
     DiskVerb, InstanceOperation, InstanceVerb, MoveFlags, PowerVerb, Reinstallation, RelocateVerb,
 };
-pub(crate) use job::JobVerb;
+pub(crate) use job::{DecisionFlags, JobVerb};
 pub(crate) use job_filter::{FilterFlags, FilterVerb};
 pub(crate) use list::{
     BackupQuery, FieldsFlags, GroupQuery, InstanceQuery, JobQuery, JobStateFlags, NetworkQuery, NodeQuery,

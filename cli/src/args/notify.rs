@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::{Args, Subcommand};
 
-use super::ListFlags;
+use super::{ListFlags, common::ReasonFlag};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NotifyVerb {
@@ -34,11 +34,15 @@ pub(crate) enum NotifyVerb {
         /// Give it the size of an alarm for a dead node with 200 guests
         #[arg(long)]
         large: bool,
+        #[command(flatten)]
+        reason: ReasonFlag,
     },
     /// Remove a target
     Remove {
         /// The target's name
         name: String,
+        #[command(flatten)]
+        reason: ReasonFlag,
     },
 }
 
@@ -58,6 +62,8 @@ pub(crate) struct TargetFlags {
     /// Trust only the CAs or server certificates in this PEM file [default: the system's]
     #[arg(long, value_name = "FILE")]
     pub(crate) ca_file: Option<OsString>,
+    #[command(flatten)]
+    pub(crate) reason: ReasonFlag,
     /// The SMTP server
     #[arg(long, value_name = "HOST[:PORT]", help_heading = "Mail")]
     pub(crate) server: Option<String>,

@@ -146,6 +146,7 @@ const PRINTED: &[&str] = &[
     "gnt-hooks sync --full",
     "gnt-hooks sync --on-change",
     "gnt-hooks diff",
+    "gnt-hooks forget node1 global-pre.d/15-freeze",
     "gnt-hooks history --failed --since 24h",
     "gnt-hooks history --node node2 --script instance-*-pre.d/* -o +detail",
     "gnt-hooks run node2 instance-start-pre.d/10-quota --from-job 17",
@@ -206,6 +207,8 @@ fn the_forms_for_hooks_are_taken() {
         "gnt-hooks explain --new-master node2 --json cluster master-failover",
         "gnt-hooks init --dir /tmp/hooks --json",
         "gnt-hooks init --config noded.toml",
+        "gnt-hooks audit --script 60-memory-limit --set /tmp/hooks --json web1 web2",
+        "gnt-hooks run --present node1 effect-create-post.d/80-inventory web1",
         "gnt-hooks lint",
         "gnt-hooks lint /tmp/hooks --daemon-user 7 --json",
     ] {

@@ -59,8 +59,8 @@ pub(super) async fn run(connection: &ConnectionFlags, mut verb: BackupVerb) -> R
         BackupVerb::Remote(verb) => remote::run(connection, verb).await,
         BackupVerb::Standby(verb) => standby::run(connection, verb).await,
         BackupVerb::Promote(flags) => standby::promote(connection, flags).await,
-        BackupVerb::ListFiles { name, path, backup, list } => {
-            backup_files::list(connection, name, &path, backup, &list).await
+        BackupVerb::ListFiles { name, path, reason, backup, list } => {
+            backup_files::list(connection, name, &path, backup, reason.text(), &list).await
         }
         BackupVerb::GetFile(flags) => backup_files::get(connection, flags).await,
         BackupVerb::FetchConfig { cluster } => fetch_config::run(&cluster).await,

@@ -4,7 +4,10 @@ use std::io::{self, IsTerminal, Write};
 
 use muster_client::{Master, backup_files::Reading};
 use muster_core::{guest_path::GuestPath, names::InstanceName, ops::BackupChoice, text::visible_line};
-use muster_proto::{convert::backup_files::write_request, v1::BackupFile};
+use muster_proto::{
+    convert::backup_files::write_request,
+    v1::{BackupFile, BackupFileRequest},
+};
 
 use super::new_file::{NewFile, failed};
 use crate::{
@@ -17,10 +20,11 @@ async fn start(
     connection: &ConnectionFlags,
     (name, backup, path): (InstanceName, ChoiceFlags, &GuestPath),
     gets: bool,
+    reason: String,
 ) -> Result<Reading, Failure> {
     let master = Master::connect(connection).await?;
-    let reading =
-        Reading::start(&master, write_request(name, BackupChoice::from(backup), path), gets).await?;
+    let request = BackupFileRequest { reason, ..write_request(name, BackupChoice::from(backup), path) };
+    let reading = Reading::start(&master, request, gets).await?;
     note(&format!("reading {}", visible_line(&reading.chosen.text)));
     reading.chosen.warnings.iter().for_each(|text| note(&format!("warning: {}", visible_line(text))));
     Ok(reading)
@@ -41,13 +45,15 @@ pub(super) async fn list(
     name: InstanceName,
     path: &GuestPath,
     backup: ChoiceFlags,
+    reason: String,
     flags: &ListFlags,
 ) -> Result<(), Failure> {
     let selection = match path.split() {
         None => select(render::FILE_SYSTEM_FIELDS, render::FILE_SYSTEM_DEFAULT, flags)?,
         Some(_) => select(render::FIELDS, render::DEFAULT, flags)?,
     };
-    let listing = start(connection, (name, backup, path), false).await?.listing(&mut tell_once()).await?;
+    let listing =
+        start(connection, (name, backup, path), false, reason).await?.listing(&mut tell_once()).await?;
     print(&selection.render(&listing.files)?)
 }
 
@@ -87,14 +93,14 @@ fn stdout_failed(error: io::Error) -> Failure {
 }
 
 pub(super) async fn get(connection: &ConnectionFlags, flags: GetFileFlags) -> Result<(), Failure> {
-    let GetFileFlags { name, path, backup, output, force } = flags;
+    let GetFileFlags { name, path, reason, backup, output, force } = flags;
     let target = output.as_deref().map(|file| NewFile::new(file, force)).transpose()?;
     if target.is_none() && io::stdout().is_terminal() {
         return Err(Failure::Usage(
             "a guest's file could control this terminal: specify -o FILE, or use a pipe".to_owned(),
         ));
     }
-    let mut reading = start(connection, (name, backup, &path), true).await?;
+    let mut reading = start(connection, (name, backup, &path), true, reason.text()).await?;
     let Some(target) = target else {
         return receive(&mut reading, io::stdout(), stdout_failed).await.map(drop);
     };

@@ -309,6 +309,7 @@ fn change(
             kill_ms: hooks.hook_kill_limit.map(millis),
             budget_ms: hooks.hook_phase_budget.map(millis),
             directories: Vec::new(),
+            modes: Vec::new(),
         },
         defaults: DefaultsChange::default(),
         ganeti_compat: guests.ganeti_compat,

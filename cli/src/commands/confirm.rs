@@ -36,6 +36,11 @@ pub(super) fn confirm_unless(
             "nothing was done: there is no terminal to ask for confirmation; use {flag} to confirm\n  {question}"
         )));
     }
+    ask(question)
+}
+
+/// Asks on the terminal, and fails unless the answer is yes.
+pub(super) fn ask(question: &str) -> Result<(), Failure> {
     let mut err = io::stderr().lock();
     let mut line = String::new();
     let asked = write!(err, "{question} [y/N] ").and_then(|()| err.flush());

@@ -40,8 +40,8 @@ pub(super) async fn run(master: &Master, verb: HealthVerb) -> Result<(), Failure
             }
             print(&selection.render(&status.silences)?)
         }
-        HealthVerb::Silence(SilenceVerb::Remove { id }) => {
-            answer(health.remove_silence(RemoveSilenceRequest { id })).await?;
+        HealthVerb::Silence(SilenceVerb::Remove { id, reason }) => {
+            answer(health.remove_silence(RemoveSilenceRequest { id, reason: reason.text() })).await?;
             print(&format!("Removed silence {id}"))
         }
         HealthVerb::Events(flags) => events(master, flags).await,

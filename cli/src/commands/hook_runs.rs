@@ -17,7 +17,7 @@ pub(super) async fn run(connection: &ConnectionFlags, flags: RunFlags) -> Result
         node: flags.node.clone().into(),
         directory: flags.script.directory.clone(),
         script: flags.script.script.clone(),
-        job_id: flags.from_job,
+        job_id: flags.from_job.expect("clap asks for a job without --present"),
     };
     let mut events = answer(master.hook_runs().run_again(request)).await?;
     let mut notes = Vec::new();

@@ -38,14 +38,22 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: HooksVerb) -> Result
         }
         HooksVerb::Sync(flags) => hooks_sync::sync(connection, flags).await,
         HooksVerb::Diff { nodes, list } => hooks_sync::diff(connection, texts(nodes), &list).await,
+        HooksVerb::Forget { node, script, json } => {
+            hooks_sync::forget(connection, &node, script.map(|script| script.to_string()), json.json).await
+        }
         HooksVerb::Policy(verb) => hook_policy::run(connection, verb).await,
+        HooksVerb::Mode(flags) => super::hook_modes::set(connection, flags).await,
+        HooksVerb::Modes { list } => super::hook_modes::list(connection, &list).await,
+        HooksVerb::Post(verb) => super::hook_posts::run(connection, verb).await,
         HooksVerb::Explain(flags) => explain(connection, flags).await,
+        HooksVerb::Run(flags) if flags.present => super::hook_replay::run(connection, flags).await,
         HooksVerb::Run(flags) => hook_runs::run(connection, flags).await,
         HooksVerb::History(flags) => hook_runs::history(connection, flags).await,
         HooksVerb::Rehearse(flags) => match &flags.lose {
             Some(node) => super::rehearse_loss::run(connection, node, flags.json.json).await,
             None => rehearse::run(connection, flags).await,
         },
+        HooksVerb::Audit(flags) => super::hook_audit::run(connection, flags).await,
         HooksVerb::Cases(flags) => hook_cases::cases(connection, flags).await,
         HooksVerb::Init { dir, version, host, json } => {
             let version = version_of(connection, version, &host).await;
@@ -107,6 +115,7 @@ pub(super) fn asked(words: &[String]) -> Result<(ConnectionFlags, OperationBatch
     tag_files::read(&mut group)?;
     let asked = match group {
         Group::Hooks(HooksVerb::Policy(verb)) => hook_policy::asked(verb),
+        Group::Hooks(HooksVerb::Mode(flags)) => Some(super::hook_modes::operation(flags)),
         Group::Cluster(verb) => cluster::asked(verb)?,
         Group::Node(verb) => node::asked(verb),
         Group::Instance(verb) => instance::asked(verb)?,

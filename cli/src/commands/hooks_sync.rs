@@ -1,10 +1,11 @@
-//! `gnt-hooks sync` and `gnt-hooks diff`: distribute and compare the cluster's hook set.
+//! `gnt-hooks sync` and `gnt-hooks diff`: distribute and compare the cluster's hook set. `gnt-hooks forget`: end
+//! copies of a former master's scripts.
 
 use muster_client::{Master, answer};
 use muster_core::names::NodeName;
 use muster_proto::v1::{
-    DiffHookSetsRequest, HookSetNode, ListHookCasesRequest, RehearseBegin, SentFile, SyncHookSetRequest,
-    sync_hook_set_event::Event,
+    DiffHookSetsRequest, ForgetHookCopiesRequest, HookSetNode, ListHookCasesRequest, RehearseBegin, SentFile,
+    SyncHookSetRequest, sync_hook_set_event::Event,
 };
 use serde_json::json;
 
@@ -24,11 +25,17 @@ const REHEARSED: Since = Since::Ago(30 * 24 * 3600 * 1000);
 
 /// Reads the directory on the master and brings it to the nodes; a node that does not have it then is a failure.
 pub(super) async fn sync(connection: &ConnectionFlags, flags: SyncFlags) -> Result<(), Failure> {
-    let SyncFlags { nodes, full, on_change, rehearse, force, json } = flags;
+    let SyncFlags { nodes, full, on_change, rehearse, force, reason, json } = flags;
     let master = Master::connect(connection).await?;
     let digest = if rehearse { Some(rehearsed(&master, nodes.clone(), force).await?) } else { None };
-    let request =
-        SyncHookSetRequest { nodes: super::texts(nodes), full, on_change, digest, only_read: false };
+    let request = SyncHookSetRequest {
+        nodes: super::texts(nodes),
+        full,
+        on_change,
+        digest,
+        only_read: false,
+        reason: reason.text(),
+    };
     let mut events = master.hook_sets().sync_hook_set(request).await?.into_inner();
     let mut report = json!({ "digest": null, "entries": 0, "bytes": 0, "nodes": [] });
     let mut reported = Vec::new();
@@ -143,4 +150,22 @@ pub(super) async fn diff(
         true => Ok(()),
         false => Err(Failure::Told),
     }
+}
+
+/// Ends the copies from a node, and names them.
+pub(super) async fn forget(
+    connection: &ConnectionFlags,
+    node: &NodeName,
+    script: Option<String>,
+    as_json: bool,
+) -> Result<(), Failure> {
+    let master = Master::connect(connection).await?;
+    let request = ForgetHookCopiesRequest { node: node.to_string(), script };
+    let scripts = answer(master.hook_sets().forget_hook_copies(request)).await?.scripts;
+    if as_json {
+        return print_json(&json!({ "node": node.as_str(), "scripts": scripts }));
+    }
+    let lines =
+        scripts.iter().map(|script| format!("deleted the copies of {} from {node}\n", visible_line(script)));
+    print(&String::from_iter(lines))
 }

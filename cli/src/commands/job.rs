@@ -4,18 +4,24 @@ use std::io::{self, IsTerminal};
 
 use muster_client::{Master, answer};
 use muster_core::ops::JobRepair;
-use muster_proto::v1::{ArchiveJobsRequest, CancelJobRequest, GetJobRequest, Job, RetryJobRequest};
+use muster_proto::v1::{
+    ArchiveJobsRequest, CancelJobRequest, DecideJobRequest, GetJobRequest, Job, RetryJobRequest,
+};
 use serde_json::json;
 
-use super::{operation, show};
+use super::{
+    confirm::{ask, is_interactive},
+    operation, show,
+};
 use crate::{
-    args::{Age, ConnectionFlags, JobVerb, OperationFlags},
+    args::{Age, ConnectionFlags, DecisionFlags, JobVerb, OperationFlags},
     exit::Failure,
     follow::follow,
     output::{
         denial::place_text,
         denial::{end_text, succeeded},
         grouping::{by_cause, by_key, masked},
+        job_info::approval_text,
         jobs::job_json,
         note, one_or_array, print, print_json,
         progress::{Detail, bars::Bars},
@@ -37,6 +43,17 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: JobVerb) -> Result<(
             let retry = async |id| Ok(answer(master.jobs().retry_job(RetryJobRequest { id })).await?.message);
             for_each_job(&ids, json.json, retry).await
         }
+        JobVerb::Approve { decision, effects } => {
+            let master = Master::connect(connection).await?;
+            let digest = match effects {
+                None if is_interactive() => review(&master, decision.id).await?,
+                given => given,
+            };
+            decide(&master, &decision, DecideJobRequest { approve: true, digest, ..Default::default() }).await
+        }
+        JobVerb::Reject(decision) => {
+            decide(&Master::connect(connection).await?, &decision, DecideJobRequest::default()).await
+        }
         JobVerb::Repair { id, operation } => {
             repair(&Master::connect(connection).await?, id, &operation).await
         }
@@ -52,6 +69,23 @@ pub(super) async fn run(connection: &ConnectionFlags, verb: JobVerb) -> Result<(
         JobVerb::Watch { id, json } => watch(connection, id, json.json).await,
         JobVerb::Wait { id, json } => wait(&Master::connect(connection).await?, id, json.json).await,
     }
+}
+
+/// Shows the effects that a job asks for, and returns their digest if the user confirms them.
+async fn review(master: &Master, id: u64) -> Result<Option<String>, Failure> {
+    let job = answer(master.jobs().get_job(GetJobRequest { id })).await?;
+    let Some(approval) = &job.approval else { return Ok(None) };
+    let question =
+        format!("Job {id} of {}\n{}Approve these effects?", visible_line(&job.user), approval_text(approval));
+    ask(&question).map(|()| Some(approval.digest.clone()))
+}
+
+async fn decide(master: &Master, flags: &DecisionFlags, request: DecideJobRequest) -> Result<(), Failure> {
+    let send = async |id| {
+        let request = DecideJobRequest { id, reason: flags.reason.clone(), ..request.clone() };
+        Ok(answer(master.jobs().decide_job(request)).await?.message)
+    };
+    for_each_job(&[flags.id], flags.json.json, send).await
 }
 
 /// Sends a request for each job, and prints the master's messages.

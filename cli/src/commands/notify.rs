@@ -32,15 +32,14 @@ pub(super) async fn run(master: &Master, verb: NotifyVerb) -> Result<(), Failure
             let selection = select(TARGET_FIELDS, TARGET_DEFAULT, &flags)?;
             selection.render(&answer(targets.list_targets(ListTargetsRequest {})).await?.targets)?
         }
-        NotifyVerb::Test { name, large } => {
-            let name = answer(targets.test_target(TargetRequest { name, large })).await?.name;
+        NotifyVerb::Test { name, large, reason } => {
+            let request = TargetRequest { name, large, reason: reason.text() };
+            let name = answer(targets.test_target(request)).await?.name;
             format!("Target {name} accepted a test message")
         }
-        NotifyVerb::Remove { name } => {
-            format!(
-                "Removed target {}",
-                answer(targets.remove_target(TargetRequest { name, large: false })).await?.name
-            )
+        NotifyVerb::Remove { name, reason } => {
+            let request = TargetRequest { name, large: false, reason: reason.text() };
+            format!("Removed target {}", answer(targets.remove_target(request)).await?.name)
         }
     })
 }
@@ -72,5 +71,5 @@ fn request(kind: String, flags: TargetFlags) -> Result<SetTargetRequest, Failure
         settings.push((name, Some(if path.is_empty() { String::new() } else { read(flag, path.as_ref())? })));
     }
     let settings = settings.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    Ok(SetTargetRequest { name: flags.name, kind, settings: settings.collect() })
+    Ok(SetTargetRequest { name: flags.name, kind, settings: settings.collect(), reason: flags.reason.text() })
 }

@@ -128,7 +128,7 @@ fn trial(file: &Path, flags: RehearseFlags) -> Result<Trial, Failure> {
     let set = flags.set.as_deref().expect("clap asks for a set where there is a file of cases");
     let overlays = flags.over.iter().map(|dir| Ok(Overlay { from: directory(dir)?, at: "/".into() }));
     Ok(Trial {
-        hooks: HookDirs { own: directory(set)?, set: None },
+        hooks: HookDirs { own: directory(set)?, set: None, copies: Vec::new() },
         in_use: None,
         only: flags.script.map(|script| script.to_string()),
         cases,
@@ -136,6 +136,7 @@ fn trial(file: &Path, flags: RehearseFlags) -> Result<Trial, Failure> {
         overlays: overlays.collect::<Result<_, Failure>>()?,
         ignored: flags.ignore,
         answers_only: false,
+        given_up: Vec::new(),
     })
 }
 
@@ -204,7 +205,7 @@ fn wanted(flags: RehearseFlags) -> Result<OnNodes, Failure> {
 }
 
 /// A directory as it travels, below a name.
-fn sent_files(dir: &Path, below: &str) -> Result<Vec<SentFile>, Failure> {
+pub(super) fn sent_files(dir: &Path, below: &str) -> Result<Vec<SentFile>, Failure> {
     let wrong = |error: std::io::Error| Failure::Usage(format!("{}: {error}", dir.display()));
     let files = read_files(&directory(dir)?).map_err(wrong)?;
     if files.is_empty() {

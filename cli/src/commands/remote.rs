@@ -141,7 +141,7 @@ pub(super) fn asked(verb: RemoteVerb, secrets_id: Option<Uuid>) -> Result<Option
         RemoteVerb::Prune { name, forget, force, operation } => {
             let (question, force) =
                 (format!("This deletes those backups from remote {name}."), force || forget.is_empty());
-            OperationBatch::one(RemotePrune { name, forget }, operation).after(question, force)
+            OperationBatch::one(RemotePrune::new(name, forget), operation).after(question, force)
         }
         RemoteVerb::SaveConfig { name, operation } => OperationBatch::one(RemoteSave { name }, operation),
         RemoteVerb::List(_) | RemoteVerb::Backups { .. } => return Ok(None),

@@ -93,8 +93,11 @@ fn node_text(node: &ExplainedNode, directory: &str) -> String {
         } else {
             ""
         };
-        let from =
-            if script.from_cluster { "  (from the cluster's hook set, not this directory)" } else { "" };
+        let from = match &script.copy {
+            Some(copy) => format!("  (copy from {}, not in this directory)", visible_line(&copy.origin)),
+            None if script.from_cluster => "  (from the cluster's hook set, not this directory)".to_owned(),
+            None => String::new(),
+        };
         text += &format!("    runs     {}  {}{from}{remark}\n", script.name, own.join(" "));
     }
     for entry in &node.skipped {
@@ -130,6 +133,8 @@ pub(crate) fn explain_json(explained: &ExplainResponse) -> Json {
         "hooks_version": explained.hooks_version,
         "phases": phases.collect::<Vec<_>>(),
         "effects": explained.effects,
+        "effect_details": super::effects::effects_json(&explained.effect_details),
+        "effects_omitted": explained.effects_omitted,
         "placeholders": explained.placeholders,
     })
 }
@@ -139,7 +144,8 @@ fn node_json(node: &ExplainedNode, path: &str) -> Json {
         let script = explained.script.clone().unwrap_or_default();
         json!({
             "name": script.name,
-            "source": super::hooks::source(script.from_cluster),
+            "source": super::hooks::source(&script),
+            "origin": script.copy.as_ref().map(|copy| copy.origin.as_str()),
             "unsafe": script.r#unsafe,
             "warn_after_ms": script.warn_timeout_ms,
             "kill_after_ms": script.kill_timeout_ms,
@@ -205,6 +211,8 @@ mod tests {
         ExplainResponse {
             hooks_version: 1,
             effects: Vec::new(),
+            effect_details: Vec::new(),
+            effects_omitted: 0,
             op_id: "OP_ADD_NODE".to_owned(),
             target: "node4".to_owned(),
             prefix: Some("node-add".to_owned()),

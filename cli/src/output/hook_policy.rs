@@ -1,6 +1,6 @@
 //! Output for per-directory hook policies.
 
-use muster_proto::v1::{AllowDeny, ExitCodes, HookPolicy, OnError};
+use muster_proto::v1::{AllowDeny, ExitCodes, HookMode, HookPolicy, OnError};
 
 use serde_json::Value as Json;
 
@@ -8,6 +8,13 @@ use super::{
     fields::{Field, Value, field, whole_object},
     words,
 };
+
+pub(crate) const MODE_DEFAULT: &[&str] = &["script", "mode"];
+
+pub(crate) const MODE_FIELDS: &[Field<HookMode>] = &[
+    field("script", "Script", |row: &HookMode| Value::text(&row.script)),
+    field("mode", "Mode", |row: &HookMode| Value::text(&row.mode)),
+];
 
 /// A hook directory and its policy.
 pub(crate) type Row = (String, HookPolicy);

@@ -55,7 +55,7 @@ pub(crate) fn done_text(flags: &RunFlags, done: &RunAgainDone) -> String {
         flags.node,
         flags.script.directory,
         script_text(&script, flags.node.as_str()),
-        flags.from_job,
+        flags.from_job.unwrap_or_default(),
         visible_line(&done.meaning)
     )
 }
@@ -97,7 +97,9 @@ mod tests {
         let flags = RunFlags {
             node: NodeName::parse("node2").unwrap(),
             script: path,
-            from_job: 7,
+            instances: Vec::new(),
+            from_job: Some(7),
+            present: false,
             json: AsJson::default(),
         };
         let script = ScriptResult {

@@ -1,6 +1,6 @@
 //! Output of `gnt-hooks list`: one row for each script, skipped entry and problem.
 
-use muster_proto::v1::{HookDirectory, HookScript, NodeHooks, SkipReason};
+use muster_proto::v1::{HookDirectory, HookScript, HookScriptCopy, NodeHooks, SkipReason};
 
 use super::{
     fields::{Field, Value, field},
@@ -21,6 +21,7 @@ pub(crate) const FIELDS: &[Field<Row>] = &[
     field("warn_after", "WarnAfter", |row: &Row| Value::optional(row.warn_ms, Value::Span)),
     field("kill_after", "KillAfter", |row: &Row| Value::optional(row.kill_ms, Value::Span)),
     field("source", "Source", |row: &Row| Value::text(row.source)),
+    field("origin", "Origin", |row: &Row| Value::text(&row.origin)),
     field("hooks_dir", "HooksDir", |row: &Row| Value::text(&row.hooks_dir)),
 ];
 
@@ -33,6 +34,8 @@ pub(crate) struct Row {
     name: String,
     /// Whose it is, where it is a script.
     source: &'static str,
+    /// The node that has the original of a copy.
+    origin: String,
     state: State,
     detail: String,
     writable_by_others: bool,
@@ -44,6 +47,8 @@ pub(crate) struct Row {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Runs,
+    /// A copy that runs once its node is the master.
+    Standby,
     Skipped,
     Unused,
     Unsafe,
@@ -56,6 +61,7 @@ impl State {
     fn word(self) -> &'static str {
         match self {
             State::Runs => "runs",
+            State::Standby => "standby",
             State::Skipped => "skipped",
             State::Unused => "unused",
             State::Unsafe => "unsafe",
@@ -75,6 +81,7 @@ pub(crate) fn rows(node: &NodeHooks) -> Vec<Row> {
         directory: String::new(),
         name: String::new(),
         source: "",
+        origin: String::new(),
         state: State::Nothing,
         detail: String::new(),
         writable_by_others: false,
@@ -127,7 +134,7 @@ fn directory_rows(directory: &HookDirectory, unused: Option<String>, base: &Row)
     rows.extend(directory.skipped.iter().map(|entry| Row {
         name: entry.name.clone(),
         // Of the others nobody needs to know: a set has hardly anything that is skipped.
-        source: if entry.reason() == SkipReason::Shadowed { source(true) } else { "" },
+        source: if entry.reason() == SkipReason::Shadowed { "cluster" } else { "" },
         state: State::Skipped,
         detail: words::skip_reason(entry.reason()).to_owned(),
         ..base.clone()
@@ -135,19 +142,33 @@ fn directory_rows(directory: &HookDirectory, unused: Option<String>, base: &Row)
     rows
 }
 
-/// Whose a script is: the node's own, or of the set that is the same on all nodes.
-pub(crate) fn source(from_cluster: bool) -> &'static str {
-    if from_cluster { "cluster" } else { "node" }
+/// Whose a script is: the node's own, of the set that is the same on all nodes, or a copy of a master's.
+pub(crate) fn source(script: &HookScript) -> &'static str {
+    match &script.copy {
+        Some(_) => "copy",
+        None if script.from_cluster => "cluster",
+        None => "node",
+    }
 }
 
 fn script_row(script: &HookScript, unused: bool, base: &Row) -> Row {
-    let detail =
-        if script.r#unsafe { "unsafe: writable by users other than root and the daemon's user" } else { "" };
+    let (state, detail) = match &script.copy {
+        Some(HookScriptCopy { origin, failure: Some(why), .. }) => {
+            (State::Failed, format!("from {origin}: {why}"))
+        }
+        Some(HookScriptCopy { origin, is_standby: true, .. }) => (State::Standby, format!("from {origin}")),
+        Some(HookScriptCopy { origin, .. }) => (State::Runs, format!("from {origin}")),
+        None if script.r#unsafe => {
+            (State::Runs, "unsafe: writable by users other than root and the daemon's user".to_owned())
+        }
+        None => (State::Runs, String::new()),
+    };
     Row {
         name: script.name.clone(),
-        source: source(script.from_cluster),
-        state: if unused { State::Unused } else { State::Runs },
-        detail: detail.to_owned(),
+        source: source(script),
+        origin: script.copy.as_ref().map(|copy| copy.origin.clone()).unwrap_or_default(),
+        state: if unused { State::Unused } else { state },
+        detail,
         writable_by_others: script.r#unsafe,
         warn_ms: Some(script.warn_timeout_ms),
         kill_ms: Some(script.kill_timeout_ms),
@@ -171,6 +192,7 @@ mod tests {
             kill_timeout_ms: 300_000,
             from_cluster: name == "20-b",
             own_limits: None,
+            copy: None,
         };
         let directory = |name: &str, scripts| HookDirectory {
             name: name.to_owned(),

@@ -22,7 +22,11 @@ pub(crate) fn render(job: &Job, verbose: bool) -> String {
     let title = visible_line(&job.title);
     let mut text = format!("Job {}: {title}{parameters}{dry_run}\n{}", job.id, state(job));
     text += &facts(job, verbose);
-    text += &indented(&super::explain::effect_lines("effects", &job.effects), 2);
+    let effects = job
+        .approval
+        .as_ref()
+        .map_or_else(|| super::explain::effect_lines("effects", &job.effects), approval_text);
+    text += &indented(&effects, 2);
     text += &undos(job);
     for (phase, reports) in [("pre", &job.pre), ("post", &job.post)] {
         if verbose || reports.iter().any(has_something_to_tell) {
@@ -37,6 +41,25 @@ pub(crate) fn render(job: &Job, verbose: bool) -> String {
         text += &section("environment", job.env.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     }
     text + &log(job, verbose)
+}
+
+/// Shows who must approve a job, why, and all of its effects.
+pub(crate) fn approval_text(approval: &muster_proto::v1::Approval) -> String {
+    let mut text = String::new();
+    for request in &approval.requests {
+        let line = format!(
+            "needs an approval by the group {}: {}: {}",
+            request.group, request.script, request.words
+        );
+        text += &format!("{}\n", visible_line(&line));
+    }
+    if let Some(workflow) = approval.workflow_id {
+        text += &format!(
+            "job {} asks in advance; once it is approved, job {workflow} has these effects for real\n",
+            approval.job_id
+        );
+    }
+    text + &super::explain::effect_lines(&format!("effects {}", approval.digest), &approval.effects)
 }
 
 /// How the job ended, what it is doing, or what it waits for.

@@ -99,6 +99,19 @@ pub(crate) const FIELDS: &[Field<Job>] = &[
     .about(Kind::Other, "Its log, as a list"),
 ];
 
+fn approval_json(approval: &muster_proto::v1::Approval) -> Json {
+    let requests =
+        approval.requests.iter().map(|it| json!({"script": it.script, "group": it.group, "words": it.words}));
+    json!({
+        "job": approval.job_id,
+        "workflow": approval.workflow_id,
+        "digest": approval.digest,
+        "effects": approval.effects,
+        "requests": Vec::from_iter(requests),
+        "deadline": rfc3339(approval.deadline_ms / 1_000 * 1_000),
+    })
+}
+
 fn deferral(job: &Job) -> Value {
     let Some(deferral) = &job.deferral else { return Value::Absent };
     let [since, retry, deadline] =
@@ -172,6 +185,9 @@ pub(crate) fn job_json(job: &Job) -> Json {
     let rest = json!({
         "parameters": job.parameters,
         "effects": job.effects,
+        "approval": job.approval.as_ref().map(approval_json),
+        "effect_details": super::effects::effects_json(&job.effect_details),
+        "effects_omitted": job.effects_omitted,
         "pre": job.pre.iter().map(report_json).collect::<Vec<_>>(),
         "post": job.post.iter().map(report_json).collect::<Vec<_>>(),
         "pre_nodes": job.pre_nodes,
@@ -288,8 +304,13 @@ mod tests {
         }
         for (number, word) in [(1, "refused"), (2, "denied"), (3, "failed"), (4, "interrupted")] {
             assert_eq!(words::error_kind(ErrorKind::try_from(number).unwrap()), word);
-            let error =
-                JobError { kind: number, message: "m".to_owned(), objections: Vec::new(), cause: None };
+            let error = JobError {
+                kind: number,
+                message: "m".to_owned(),
+                objections: Vec::new(),
+                cause: None,
+                info: None,
+            };
             let job = Job { error: Some(error), ..Job::default() };
             assert_eq!(job_json(&job)["error"]["kind"], json!(word));
         }

@@ -373,6 +373,7 @@ mod tests {
             message: "1 script".into(),
             objections: Vec::new(),
             cause: None,
+            info: None,
         };
         let own = log(LogLevel::Error, "denied: 1 script");
         let other = log(LogLevel::Error, "undo failed");

@@ -24,6 +24,7 @@ pub(crate) fn script_json(script: &ScriptResult) -> Json {
         "stderr": captured_json(script.stderr.as_ref()),
         "notes": script.notes,
         "same_as": script.same_as,
+        "origin": script.origin,
     })
 }
 

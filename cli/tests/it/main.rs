@@ -65,6 +65,7 @@ fn denial(id: u64) -> Vec<Event> {
     };
     let error = JobError {
         cause: None,
+        info: None,
         kind: ErrorKind::Denied.into(),
         message: "denied by hooks on node2".to_owned(),
         objections: vec![Objection { node: "node2".to_owned(), script: Some(script), reason: None }],

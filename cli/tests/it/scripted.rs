@@ -201,6 +201,13 @@ impl job_service_server::JobService for Service {
         Err(Status::not_found("there is no such job"))
     }
 
+    async fn decide_job(
+        &self,
+        _: Request<v1::DecideJobRequest>,
+    ) -> Result<Response<v1::DecideJobResponse>, Status> {
+        Err(Status::not_found("there is no such job"))
+    }
+
     async fn archive_jobs(
         &self,
         request: Request<v1::ArchiveJobsRequest>,
@@ -375,7 +382,7 @@ impl query_service_server::QueryService for Service {
             return Err(Status::not_found(format!("there is no instance {name}")));
         }
         let said = inputs.map_while(|input| match input {
-            Ok(v1::InstanceConsoleInput { input: Some(Input::Data(data)) }) if data != b"exit" => {
+            Ok(v1::InstanceConsoleInput { input: Some(Input::Data(data)), .. }) if data != b"exit" => {
                 Some(Ok(v1::ConsoleOutput { data }))
             }
             Ok(_) | Err(_) => None,

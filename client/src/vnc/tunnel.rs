@@ -47,14 +47,19 @@ pub enum ClosedBy {
 }
 
 impl Tunnel {
-    /// Connects to the screen of an instance.
+    /// Connects to the screen of an instance. Hooks see `reason`, which may be empty.
     ///
     /// # Errors
     /// When the instance does not run or has no screen, or the caller may not use it.
-    pub async fn open(master: &Master, instance: &str) -> Result<Self, Error> {
+    pub async fn open(master: &Master, instance: &str, reason: &str) -> Result<Self, Error> {
         let (input, waiting) = mpsc::channel(INPUTS_WAITING_MAX);
-        let inputs = stream::iter([Input::Instance(instance.to_owned())]).chain(waiting.map(Input::Data));
-        let inputs = inputs.map(|input| InstanceConsoleInput { input: Some(input) });
+        let first = InstanceConsoleInput {
+            input: Some(Input::Instance(instance.to_owned())),
+            reason: reason.to_owned(),
+        };
+        let typed = waiting
+            .map(|data| InstanceConsoleInput { input: Some(Input::Data(data)), reason: String::new() });
+        let inputs = stream::iter([first]).chain(typed);
         let output = answer(master.queries().instance_screen(inputs)).await?;
         let mut tunnel = Tunnel { input, output, unread: Vec::new() };
         let why = match timeout(HANDSHAKE_TIMEOUT, tunnel.handshake()).await {

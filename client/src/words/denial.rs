@@ -305,8 +305,13 @@ error: job 17: cannot start web1: denied by hooks on node1, node2; nothing was c
     }
 
     fn failed_start(id: u64, name: &str, kind: ErrorKind, message: &str) -> Job {
-        let error =
-            JobError { kind: kind.into(), message: message.to_owned(), objections: Vec::new(), cause: None };
+        let error = JobError {
+            kind: kind.into(),
+            message: message.to_owned(),
+            objections: Vec::new(),
+            cause: None,
+            info: None,
+        };
         Job { id, summary: format!("INSTANCE_START({name})"), error: Some(error), ..denied() }
     }
 
@@ -383,6 +388,7 @@ error: jobs 4, 5: cannot start web1, web2: denied by hooks on node1; nothing was
                 status: status.into(),
                 error: error.map(|(kind, message)| JobError {
                     cause: None,
+                    info: None,
                     kind: kind.into(),
                     message: message.to_owned(),
                     objections: Vec::new(),

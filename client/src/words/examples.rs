@@ -21,6 +21,7 @@ pub fn script(name: &str, kind: Kind, stdout: &[u8], stderr: &[u8]) -> ScriptRes
         stderr: Some(output(stderr, "1.err")),
         notes: Vec::new(),
         same_as: None,
+        origin: None,
     }
 }
 
@@ -39,6 +40,7 @@ pub fn denied() -> Job {
         status: JobStatus::Error.into(),
         error: Some(JobError {
             cause: None,
+            info: None,
             kind: ErrorKind::Denied.into(),
             message: "denied by hooks on node1, node2".to_owned(),
             objections: vec![

@@ -54,6 +54,7 @@ pub fn merged(objections: &[Objection]) -> Vec<Objection> {
             stderr: hooks::Captured::default(),
             notes: objection.reason.iter().cloned().collect(),
             same_as: None,
+            origin: None,
         })
     };
     let results: Vec<hooks::ScriptResult> = objections.iter().map(result).collect();

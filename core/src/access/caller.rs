@@ -6,9 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{certificates::ClientRole, hooks::Env};
 
-/// OpenID Connect allows a subject of this length.
-const NAME_BYTES_MAX: usize = 255;
-
 /// The way in which a caller was authenticated. Each kind has its own names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -58,7 +55,7 @@ impl Subject {
     }
 
     pub fn is_name(name: &str) -> bool {
-        (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) && name.trim() == name
+        crate::names::is_subject_name(name)
     }
 }
 

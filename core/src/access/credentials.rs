@@ -97,7 +97,12 @@ impl Token {
 
     /// Returns the hash of its secret.
     pub fn hash(&self) -> &str {
-        self.secret_sha256.0.trim_start_matches(SUSPENDED)
+        Self::hash_of_key(&self.secret_sha256.0)
+    }
+
+    /// Returns the hash in the key of a token's record.
+    pub(crate) fn hash_of_key(key: &str) -> &str {
+        key.trim_start_matches(SUSPENDED)
     }
 
     pub(crate) fn suspended_hash(&self) -> Secret {

@@ -10,6 +10,7 @@ mod directory;
 mod project;
 mod quota;
 mod rights;
+mod separation;
 
 pub use self::{
     caller::{Caller, CallerKind, Subject},

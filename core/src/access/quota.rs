@@ -60,6 +60,12 @@ impl Usage {
         Usage(Resource::ALL.map(|it| if it == resource { amount } else { 0 }))
     }
 
+    /// Returns it with one part in place of another.
+    #[must_use]
+    pub(crate) fn replaced(self, old: Self, new: Self) -> Self {
+        Usage(Resource::ALL.map(|it| (self.get(it) + new.get(it)).saturating_sub(old.get(it))))
+    }
+
     pub fn get(self, resource: Resource) -> u64 {
         let Usage([instances, vcpus, memory_mib, disk_mib, image_mib, backup_mib]) = self;
         match resource {

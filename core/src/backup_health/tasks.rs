@@ -247,7 +247,7 @@ impl<'a> Survey<'a> {
                 TaskKind::Prune,
                 remote.pruned_ms,
                 due_ms,
-                RemotePrune { name, forget: Vec::new() }.into(),
+                RemotePrune::new(name, Vec::new()).into(),
             ));
         }
         tasks

@@ -53,6 +53,9 @@ pub enum RemoteTask {
         cluster: Uuid,
         retention: Retention,
         forget: Vec<Uuid>,
+        /// The backups that the guards were shown. Others that have expired since then stay.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        only: Option<Vec<Uuid>>,
         now_ms: u64,
         #[serde(default)]
         claim: Option<Uuid>,

@@ -112,10 +112,19 @@ impl Engine {
     }
 
     fn write_operation_file(&mut self, id: u64) {
+        let mut totals = std::mem::take(&mut self.usage);
         let job = &self.jobs[&id];
         let assumes = job.submission.context.assumes.as_ref();
         let assumed = assumes.and_then(|_| self.with_input(id, |given| Ok(given.cluster.clone())).ok());
-        let text = operation_file(job, assumed.as_ref().or(self.cluster.as_ref()), Some(&job.work().0.plan));
+        let cluster = assumed.as_ref().or(self.cluster.as_ref());
+        let text = operation_file(job, cluster, Some(&job.work().0.plan), &mut |project| {
+            let committed = match &assumed {
+                Some(assumed) => assumed.usage(project),
+                None => cluster.map(|cluster| totals.get(cluster, project)).unwrap_or_default(),
+            };
+            [committed, self.claimed_usage(id, project)].into_iter().sum()
+        });
+        self.usage = totals;
         self.job_mut(id).work_mut().0.operation_file = Some(text.into());
     }
 
@@ -226,8 +235,11 @@ impl Engine {
         let before = self.jobs[&id].attempts_before(phase);
         let call = |attempt| CallId { job: id, step: CallStep::Hooks(phase), attempt: before + attempt };
         let placing = self.jobs[&id].placing_calls().filter(|_| phase == HookPhase::Pre);
-        let calls = (1..=attempts).map(call).chain(placing).collect();
-        self.output.effects.push(Effect::EndJob { job: id, nodes, calls });
+        let calls: Vec<CallId> = (1..=attempts).map(call).chain(placing).collect();
+        nodes.retain(|node| !self.postpone_end(id, node, &calls));
+        if !nodes.is_empty() {
+            self.output.effects.push(Effect::EndJob { job: id, nodes, calls });
+        }
     }
 
     /// Ends what may still run on nodes that gave no answer: they may be back by now.

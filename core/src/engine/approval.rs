@@ -1,96 +1,229 @@
-//! Binds the retries of a deferred job, which scripts can take for approvals, to its effects (hook rule W7).
+//! Approvals of the jobs that a guard in the mode `approve` has denied (hook rules G2 to G5).
 //!
-//! Each round compares its effects with those of the round before, and forgets the retries if they differ. A retry names only
-//! the job, so one that follows such a change may still mean the earlier effects. It counts only if the job has already
-//! answered a retry of the same user with the news of the change. The retry whose round finds the change was answered too early
-//! for that.
-//!
-//! The job's log is the record of both the change and those answers.
+//! Such a job is deferred. An approval names the digest of the effects that its giver has seen. It lets the scripts that asked
+//! pass in any later round that has the same digest, and in no other.
 
-mod outline;
+use std::collections::BTreeSet;
 
-use self::outline::Outline;
-use super::{Engine, Job, LOG_LINES_MAX, Level, LogEntry, LogLine, Now};
-use crate::access::Caller;
+use serde::{Deserialize, Serialize};
 
-/// Stored jobs have these texts, so a change of their wording must keep recognizing them. The second precedes a user's name.
-const CHANGED: &str = "the job's effects have changed: earlier retries do not count as approvals";
-const NOTIFIED: &str = "review the changed effects, and retry again to approve them: ";
+use super::{Engine, ErrorKind, Job, JobError, Level, LogEntry, Now, Outcome, outline::Outline};
+use crate::{
+    access::Caller,
+    hooks::{HookPhase, Objection, Verdict},
+    ops::Prepared,
+    text::visible_line,
+};
 
-/// A longer log records no more changes, so that the job's end finds room. No retry counts from then on.
-const LOG_LINES_FOR_APPROVALS: usize = LOG_LINES_MAX / 2;
+/// The most approvals that a job keeps. The earliest is forgotten first.
+const GRANTS_MAX: usize = 32;
 
-/// A job's last planned round, until the next one has a plan.
-///
-/// It is not stored. If the master changes while the job looks for nodes, its effects count as changed.
+/// The state of a job's approvals.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Approval {
+    /// Identifies the effects with which the job last asked.
+    pub digest: String,
+    /// Whether it has asked with other effects before.
+    pub has_changed: bool,
+    /// The scripts that nobody has overruled yet.
+    pub requests: Vec<ApprovalRequest>,
+    pub grants: Vec<Grant>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ApprovalRequest {
+    pub script: String,
+    pub group: String,
+    /// The first line of the script's output.
+    pub words: String,
+}
+
+/// One person's approval.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Grant {
+    pub user: String,
+    pub reason: String,
+    pub time_ms: u64,
+    pub digest: String,
+    /// The scripts that it overrules, each with its group.
+    pub scripts: BTreeSet<(String, String)>,
+}
+
+/// A person's answer to a job's request.
 #[derive(Debug, Clone)]
-pub(super) struct LastRound(Option<Outline>);
+pub struct Decision {
+    pub job: u64,
+    pub approves: bool,
+    pub caller: Caller,
+    pub reason: String,
+    /// The digest of the effects that the caller has seen.
+    pub digest: Option<String>,
+}
 
-fn text_of(line: &LogLine) -> &str {
-    if let LogEntry::Text(text) = &line.entry { text } else { "" }
+fn digest(prepared: &Prepared) -> String {
+    Outline::of(prepared).map(|outline| outline.digest()).unwrap_or_default()
+}
+
+fn request_of((objection, group): &(Objection, String)) -> ApprovalRequest {
+    let script = objection.script.as_ref();
+    ApprovalRequest {
+        script: script.map(|it| it.name.clone()).unwrap_or_default(),
+        group: group.clone(),
+        words: visible_line(&script.and_then(|it| it.first_line()).unwrap_or_default()),
+    }
+}
+
+impl Approval {
+    /// Names the groups that are asked.
+    pub fn groups(&self) -> String {
+        let groups = BTreeSet::from_iter(self.requests.iter().map(|request| request.group.as_str()));
+        Vec::from_iter(groups).join(", ")
+    }
 }
 
 impl Job {
-    /// Lists the users who were notified of the last change of its effects; `None` if they have never changed.
-    fn notified_users(&self) -> Option<Vec<&str>> {
-        let changed = self.log.iter().rposition(|line| text_of(line) == CHANGED)?;
-        Some(self.log[changed..].iter().filter_map(|line| text_of(line).strip_prefix(NOTIFIED)).collect())
+    /// Returns its approval while it waits for one.
+    pub fn awaited_approval(&self) -> Option<&Approval> {
+        let waits =
+            self.is_deferred() || (self.deferral.is_some() && self.is_before_steps() && !self.canceling);
+        self.approval.as_deref().filter(|approval| waits && !approval.requests.is_empty())
     }
 
-    /// Returns why scripts would not see a retry by this caller, or `None` if they would.
-    pub fn why_no_approval(&self, caller: &Caller) -> Option<String> {
-        if self.log.len() >= LOG_LINES_FOR_APPROVALS {
-            return Some(
-                "its log is too long to record approvals; cancel it, and submit it again".to_owned(),
+    /// Returns the digest of its present effects, and all their texts. Its summary may have only some.
+    pub fn shown_effects(&self) -> Option<(String, Vec<String>)> {
+        let outline = Outline::of(self.prepared()?)?;
+        Some((outline.digest(), outline.into_texts()))
+    }
+
+    /// Drops the requests of a verdict that have been granted, and makes the others defer the job.
+    pub(super) fn apply_grants(&self, prepared: &Prepared, verdict: &mut Verdict) {
+        if verdict.approvals.is_empty() {
+            return;
+        }
+        let digest = digest(prepared);
+        let grants =
+            Vec::from_iter(self.approval.iter().flat_map(|it| &it.grants).filter(|it| it.digest == digest));
+        for asking in std::mem::take(&mut verdict.approvals) {
+            let ApprovalRequest { script, group, words } = request_of(&asking);
+            let key = (script, group);
+            if let Some(grant) = grants.iter().find(|grant| grant.scripts.contains(&key)) {
+                verdict.warnings.push(format!("{}: {words} (approved by {})", key.0, grant.user));
+            } else {
+                verdict.deferrals.push(asking.0.clone());
+                verdict.approvals.push(asking);
+            }
+        }
+        verdict.warnings.dedup();
+    }
+
+    /// Records what a job that is being deferred asks for. Returns whether that is news.
+    pub(super) fn note_requests(&mut self, prepared: &Prepared, verdict: &Verdict, now: Now) -> bool {
+        // Scripts that have not run have withdrawn nothing.
+        if verdict.master_unasked.is_some() || (verdict.approvals.is_empty() && self.approval.is_none()) {
+            return false;
+        }
+        let mut requests: Vec<ApprovalRequest> = Vec::new();
+        for request in verdict.approvals.iter().map(request_of) {
+            if requests.iter().all(|known| known.script != request.script) {
+                requests.push(request);
+            }
+        }
+        let digest = digest(prepared);
+        let approval = self.approval.get_or_insert_default();
+        let is_other = !approval.digest.is_empty() && approval.digest != digest;
+        let is_news = !requests.is_empty() && (is_other || approval.requests.is_empty());
+        approval.has_changed |= is_other;
+        approval.digest = digest;
+        approval.requests = requests;
+        if is_other && is_news {
+            self.log_while_deferred(
+                Level::Warning,
+                "the job's effects have changed: it needs an approval of the new ones".to_owned(),
+                now,
             );
         }
-        if self.notified_users()?.contains(&caller.job_user().as_str()) {
-            return None;
-        }
-        Some(format!("its effects have changed; read `gnt-job info {}`, and retry again", self.id()))
-    }
-
-    /// Records that a user's retry has met changed effects.
-    pub(super) fn notify_of_change(&mut self, user: &str, now: Now) {
-        self.log_for_approvals(format!("{NOTIFIED}{user}"), now);
-    }
-
-    fn log_for_approvals(&mut self, text: String, now: Now) {
-        if self.log.len() < LOG_LINES_FOR_APPROVALS {
-            self.log(now.wall_ms, Level::Warning, LogEntry::Text(text));
-        }
+        is_news
     }
 }
 
 impl Engine {
-    /// Remembers the effects of a job that was deferred, before its plan is replaced.
-    pub(super) fn remember_round(&mut self, id: u64) {
-        let job = &self.jobs[&id];
-        let Some(prepared) = job.prepared() else { return };
-        if job.deferral.is_some() && !prepared.is_unplaced() {
-            self.last_rounds.insert(id, LastRound(Outline::of(prepared)));
+    /// Returns why a decision is not accepted, or `None` if it is.
+    pub fn decision_refused(&self, decision: &Decision) -> Option<String> {
+        let Decision { job: id, caller, .. } = decision;
+        let Some((job, approval)) = self.jobs.get(id).and_then(|job| Some((job, job.awaited_approval()?)))
+        else {
+            return Some(format!("job {id} is not waiting for an approval"));
+        };
+        let verb = if decision.approves { "approve" } else { "reject" };
+        let refused = |why: String| Some(format!("cannot {verb} job {id}: {why}"));
+        if !approval.requests.iter().any(|request| caller.groups.contains(&request.group)) {
+            return refused(format!("{} is not in the group {}", caller.subject(), approval.groups()));
+        }
+        if !decision.approves {
+            return None;
+        }
+        if job.submission.context.caller.as_ref().is_some_and(|submitter| submitter.is_same_person(caller)) {
+            return refused("you have submitted it, and it needs another person".to_owned());
+        }
+        if let Some(why) = job.why_dependent(self.cluster.as_ref(), caller) {
+            return refused(why);
+        }
+        let advice = format!("read `gnt-job info {id}`, and name the new ones with --effects");
+        match &decision.digest {
+            Some(seen) if *seen != approval.digest => {
+                refused(format!("its effects are not {}; {advice}", visible_line(seen)))
+            }
+            None if approval.has_changed => {
+                refused(format!("its effects have changed since it first asked; {advice}"))
+            }
+            Some(_) | None => None,
         }
     }
 
-    /// Forgets a job's retries unless its new plan has the effects of the last one. Returns whether it did.
-    pub(super) fn void_approvals_if_changed(&mut self, id: u64, now: Now) -> bool {
-        if self.jobs[&id].deferral.is_none() {
-            return false;
+    pub(super) fn decide(&mut self, decision: Decision, now: Now) {
+        if self.decision_refused(&decision).is_some() {
+            return;
         }
-        if let Some(LastRound(Some(outline))) = self.last_rounds.remove(&id)
-            && Outline::of(self.jobs[&id].work().0) == Some(outline)
-        {
-            return false;
+        let Decision { job: id, approves, caller, reason, .. } = decision;
+        let user = caller.job_user();
+        let text = format!(
+            "{} by {user}: {}",
+            if approves { "approved" } else { "rejected" },
+            visible_line(&reason)
+        );
+        self.tell_workflow(id, format!("job {id} was {text}"), now);
+        if !approves {
+            return self.reject(id, text, now);
         }
-
         let job = self.job_mut(id);
-        let deferral = job.deferral.as_mut().expect("the job was deferred");
-        deferral.retried_by.clear();
-        deferral.retry_callers.clear();
-        // One line serves for all changes until somebody is notified. A placement can change in every round.
-        if job.notified_users().is_none_or(|users| !users.is_empty()) {
-            job.log_for_approvals(CHANGED.to_owned(), now);
+        job.log(now.wall_ms, Level::Info, LogEntry::Text(text));
+        let approval = job.approval.as_mut().expect("the job waits for an approval");
+        let granted = approval.requests.extract_if(.., |request| caller.groups.contains(&request.group));
+        let scripts = granted.map(|request| (request.script, request.group)).collect();
+        approval.grants.push(Grant {
+            user,
+            reason,
+            time_ms: now.wall_ms,
+            digest: approval.digest.clone(),
+            scripts,
+        });
+        approval.grants.drain(..approval.grants.len().saturating_sub(GRANTS_MAX));
+        job.deferral.as_mut().expect("the job was deferred").is_retry_requested = true;
+        self.look_at_deferred(id, now);
+    }
+
+    fn reject(&mut self, id: u64, message: String, now: Now) {
+        let job = &self.jobs[&id];
+        if !job.is_deferred() {
+            self.end_hooks(id, HookPhase::Pre, self.hook_nodes(id, HookPhase::Pre));
         }
-        true
+        let job = &self.jobs[&id];
+        let prepared = job.prepared().filter(|_| job.is_deferred());
+        let objections = prepared.map(|it| self.pre_verdict(id, it, &job.pre).deferrals).unwrap_or_default();
+        self.finish(
+            id,
+            Outcome::Error(JobError { kind: ErrorKind::Denied, message, objections, cause: None }),
+            now,
+        );
     }
 }

@@ -1,8 +1,12 @@
-//! The stored backlog of post runs that nodes have missed (hook rules B1 to B5).
+//! The stored backlog of post runs: those that nodes have missed (hook rules B1 to B5), and those of effects that wait or
+//! have failed (O1 to O5).
 //!
-//! A run's environment is stored once, however many nodes missed it. Each node has a queue of job IDs.
+//! A missed run's environment is stored once, however many nodes missed it. Each node has a queue of job IDs.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -10,6 +14,7 @@ use uuid::Uuid;
 use crate::{
     hooks::{Env, HookPolicy},
     names::NodeName,
+    ops::EffectKind,
     shared_map::SharedMap,
 };
 
@@ -54,12 +59,61 @@ pub struct NodeBacklog {
     pub dropped_ms: u64,
 }
 
+/// The post run of a job's effects, until it has ended.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct EffectRun {
+    pub job: u64,
+    pub job_uuid: Uuid,
+    /// Its position in the queue.
+    pub order: u64,
+    /// The time at which the job released its locks, in milliseconds since 1970.
+    pub queued_ms: u64,
+    pub kinds: BTreeSet<EffectKind>,
+    pub env: Env,
+    pub files: BTreeMap<String, String>,
+    /// The cluster's policy when the job began.
+    pub policy: HookPolicy,
+    /// From 1.
+    pub attempt: u32,
+    /// The node on which this attempt may have started.
+    pub sent_to: Option<NodeName>,
+}
+
+impl EffectRun {
+    pub(super) fn bytes(&self) -> usize {
+        self.files.values().map(String::len).sum()
+    }
+}
+
+/// The scripts that have failed in the post run of a job's effects.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedRun {
+    pub job: u64,
+    /// The time at which the job released its locks, in milliseconds since 1970.
+    pub queued_ms: u64,
+    /// The objects of its effects.
+    pub objects: BTreeSet<String>,
+    /// By `DIRECTORY/SCRIPT`, or by `DIRECTORY` if its scripts are not known.
+    pub scripts: BTreeMap<String, ScriptFailure>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScriptFailure {
+    pub text: String,
+    /// A later job on one of the same objects, for which the script has succeeded.
+    pub overtaken_by: Option<u64>,
+}
+
 /// The whole backlog. Cloning is cheap.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Backlog {
     /// By job.
     pub runs: SharedMap<u64, Arc<MissedRun>>,
     pub nodes: SharedMap<NodeName, NodeBacklog>,
+    /// By their order.
+    pub effect_runs: SharedMap<u64, Arc<EffectRun>>,
+    /// By job.
+    pub failures: SharedMap<u64, FailedRun>,
 }
 
 /// A part of the backlog that is one record.
@@ -67,6 +121,8 @@ pub struct Backlog {
 pub enum BacklogPart {
     Run(u64),
     Node(NodeName),
+    EffectRun(u64),
+    Failure(u64),
 }
 
 impl Backlog {
@@ -78,6 +134,11 @@ impl Backlog {
     /// Whether a job's post run waits for a node.
     pub fn has(&self, node: &NodeName, job: u64) -> bool {
         self.runs.contains_key(&job) && self.jobs_of(node).contains(&job)
+    }
+
+    /// Returns the post run of effects whose turn it is.
+    pub fn next_effect_run(&self) -> Option<&Arc<EffectRun>> {
+        self.effect_runs.values().next()
     }
 
     /// Returns the oldest run that waits for a node.

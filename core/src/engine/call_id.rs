@@ -12,6 +12,8 @@ pub const END_STEP: &str = "end";
 pub enum CallStep {
     /// The scripts of a phase.
     Hooks(HookPhase),
+    /// The post directories of the job's effects.
+    Effects,
     /// The scripts of `instance-place.d`.
     Place,
     /// The site's allocator program.
@@ -33,6 +35,7 @@ impl fmt::Display for CallStep {
             CallStep::Hooks(HookPhase::Pre) => f.write_str("pre"),
             CallStep::Hooks(HookPhase::Post) => f.write_str("post"),
             CallStep::Hooks(HookPhase::Failed) => f.write_str(END_STEP),
+            CallStep::Effects => f.write_str("effects"),
             CallStep::Place => f.write_str("place"),
             CallStep::Allocator => f.write_str("allocator"),
             CallStep::Retract => f.write_str("retract"),

@@ -1,4 +1,4 @@
-//! Deferral of a job by its pre scripts (hook rules W1 to W6; `approval` has W7).
+//! Deferral of a job by its pre scripts (hook rules W1 to W6; `retries` has W7).
 //!
 //! A deferred job holds no locks. When it is due it asks for them again, and stays in the phase Deferred until it has them.
 //! It then begins a new round: the check, the plan and the pre hooks, all from the configuration of that moment. The times
@@ -79,7 +79,7 @@ impl Deferral {
 }
 
 impl Job {
-    /// Whether a verdict defers this job. Once deferred, it also waits for the master's own node daemon, which may start
+    /// Whether a verdict would defer this job, if it may wait. Once deferred, it also waits for the master's own node daemon, which may start
     /// later than the master.
     pub(super) fn is_deferred_by(&self, verdict: &Verdict) -> bool {
         let waits = match verdict.master_unasked {
@@ -87,10 +87,27 @@ impl Job {
             None => !verdict.deferrals.is_empty(),
         };
         let is_masters_silence = |it: &Objection| it.reason.is_some() && it.reason == verdict.master_unasked;
-        waits && verdict.objections.iter().all(is_masters_silence) && !self.submission.dry_run
+        waits && verdict.objections.iter().all(is_masters_silence)
     }
 
-    fn log_while_deferred(&mut self, level: Level, text: String, now: Now) {
+    /// Says why a deferred job waits, and what ends the wait.
+    fn wait_text(&self, interval_ms: u64) -> String {
+        let (id, deferral) = (self.id(), self.deferral.as_ref().expect("the job is deferred"));
+        let (reason, deadline) = (&deferral.reason, timestamp(deferral.deadline_ms));
+        match self.awaited_approval() {
+            Some(approval) => format!(
+                "waiting for an approval, because of {reason}; until {deadline}, a member of the group {} can run `gnt-job approve --effects {} --reason TEXT {id}` or `gnt-job reject --reason TEXT {id}`",
+                approval.groups(),
+                approval.digest
+            ),
+            None => format!(
+                "deferred by {reason}; the hooks run again every {} until {deadline}, or at once with `gnt-job retry {id}`",
+                duration(interval_ms)
+            ),
+        }
+    }
+
+    pub(super) fn log_while_deferred(&mut self, level: Level, text: String, now: Now) {
         if self.log.len() < LOG_LINES_WHILE_DEFERRED {
             self.log(now.wall_ms, level, LogEntry::Text(text));
         }
@@ -111,6 +128,7 @@ impl Engine {
         let answered: BTreeSet<&NodeName> = answered.map(|report| &report.node).collect();
         let asked = prepared.nodes.pre.iter().chain(&job.masters);
         let unanswered: Vec<NodeName> = asked.filter(|node| !answered.contains(node)).cloned().collect();
+        let asks_anew = job.note_requests(&prepared, verdict, now);
         job.phase = JobPhase::Deferred { prepared };
         // Neither will still be true when the job goes on.
         (job.started_ms, job.global_post_absent) = (None, false);
@@ -140,14 +158,11 @@ impl Engine {
             Some(why) => format!("the master's node: {why}"),
             None => reason_of(&verdict.deferrals),
         };
-        if reason != deferral.reason {
-            let text = format!(
-                "deferred by {reason}; the hooks run again every {} until {}, or at once with `gnt-job retry {id}`",
-                duration(interval_ms),
-                timestamp(deferral.deadline_ms)
-            );
+        if reason != deferral.reason || asks_anew {
             deferral.reason = reason;
-            job.log_while_deferred(Level::Warning, text, now);
+            let text = job.wait_text(interval_ms);
+            job.log_while_deferred(Level::Warning, text.clone(), now);
+            self.tell_workflow(id, format!("job {id}: {text}"), now);
         }
         self.look_at_deferred(id, now);
     }
@@ -159,12 +174,17 @@ impl Engine {
     }
 
     /// Fails a deferred job whose deadline has passed, or queues one that is due for its locks.
-    fn look_at_deferred(&mut self, id: u64, now: Now) {
+    pub(super) fn look_at_deferred(&mut self, id: u64, now: Now) {
         let job = &self.jobs[&id];
         let (JobPhase::Deferred { prepared }, Some(deferral)) = (&job.phase, &job.deferral) else { return };
         if now.wall_ms >= deferral.deadline_ms {
             let limit = duration(deferral.deadline_ms.saturating_sub(deferral.since_ms));
-            let message = format!("still deferred at the deadline of {limit} by {}", deferral.reason);
+            let message = match job.awaited_approval() {
+                Some(_) => {
+                    format!("nobody has approved it within {limit}, as required by {}", deferral.reason)
+                }
+                None => format!("still deferred at the deadline of {limit} by {}", deferral.reason),
+            };
             let objections = self.pre_verdict(id, prepared, &job.pre).deferrals;
             self.finish(
                 id,
@@ -217,14 +237,15 @@ impl Engine {
         if !self.jobs.contains_key(&id) || self.retry_refused(id).is_some() {
             return;
         }
+        let is_dependent = self.jobs[&id].why_dependent(self.cluster.as_ref(), &caller).is_some();
+        let is_approval = self.jobs[&id].why_no_approval(self.cluster.as_ref(), &caller).is_none();
         let job = self.job_mut(id);
         job.log_while_deferred(Level::Info, format!("retry requested by {user}"), now);
-        let is_approval = job.why_no_approval(&caller).is_none();
         let deferral = job.deferral.as_mut().expect("only a job that was deferred is retried");
         deferral.is_retry_requested = true;
         if is_approval {
             deferral.add_retry(caller);
-        } else {
+        } else if !is_dependent {
             job.notify_of_change(&user, now);
         }
         self.look_at_deferred(id, now);

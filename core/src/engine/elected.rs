@@ -25,7 +25,10 @@ pub fn elected(cluster: &Cluster, submission: Submission, now: Now) -> Job {
         hosts: None,
     };
     let mut prepared = Box::new(failover.prepare_elected(given, &job.facts()));
-    prepared.operation_file = Some(operation_file(&job, Some(cluster), Some(&prepared.plan)).into());
+    prepared.operation_file = Some(
+        operation_file(&job, Some(cluster), Some(&prepared.plan), &mut |project| cluster.usage(project))
+            .into(),
+    );
     let text = format!(
         "{} was elected master because muster-masterd on {} did not respond",
         failover.new_master, cluster.master

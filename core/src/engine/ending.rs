@@ -1,7 +1,7 @@
 //! The last phase of a job: its locks are released and its end hooks run.
 //!
 //! An operation that was denied or failed runs `PREFIX-failed.d` on the nodes of its pre phase; every job runs
-//! `global-post.d` on the master, after the post directories of its effects if it has committed.
+//! `global-post.d` on the master. If it has committed, it first waits for the post run of its effects: see `effect_posts`.
 //!
 //! The environment of these scripts is built once and recorded with the phase, so a
 //! restarted master makes the same calls with the same IDs, and the nodes return their first response.
@@ -15,7 +15,7 @@ use super::{
     CallId, CallStep, Engine, ErrorKind, GlobalRun, HooksCall, Job, JobPhase, Level, LogEntry, Now, Outcome,
     hooks_phase::{log_phase, script_entry},
     new_master::is_global_only,
-    operation_file::operation_file,
+    operation_file::unplanned_file,
 };
 use crate::{
     calls::{Call, MasterCall},
@@ -117,19 +117,21 @@ impl Engine {
         self.deferred.remove(&id);
         self.last_rounds.remove(&id);
         self.allocations.retain(|waiting| *waiting != id);
-        self.end_silent(id);
-        self.end_former_masters(id, HookPhase::Pre);
         self.job_mut(id).work_ended_ms.get_or_insert(now.wall_ms);
         let job = &self.jobs[&id];
         let failed_on = self.failed_on(job, &outcome);
         let env = self.end_env(job, &outcome);
         let (_, mut files) = job.facts_after();
         if job.prepared().is_none() {
-            files.insert(OPERATION_VARIABLE.to_owned(), operation_file(job, self.cluster.as_ref(), None));
+            files.insert(OPERATION_VARIABLE.to_owned(), unplanned_file(job, self.cluster.as_ref()));
         }
         if let Outcome::Error(error) = &outcome {
             files.insert(ERROR_VARIABLE.to_owned(), error.text());
         }
+        self.queue_effect_run(id, &env, &files, now);
+        self.end_silent(id);
+        self.end_former_masters(id, HookPhase::Pre);
+        let job = &self.jobs[&id];
         let policy = job.prepared().map(|prepared| &prepared.policy);
         let policy = policy.or(self.cluster_of(job).map(|cluster| &cluster.hooks));
         let policy = policy.cloned().unwrap_or_default();
@@ -161,7 +163,7 @@ impl Engine {
     }
 
     /// What scripts at the job's end see, but for the phase and the path of their directory.
-    fn end_env(&self, job: &Job, outcome: &Outcome) -> Env {
+    pub(super) fn end_env(&self, job: &Job, outcome: &Outcome) -> Env {
         let env = match job.prepared() {
             Some(prepared) => job.env_at_end(prepared),
             None => job_env(&job.submission.op, self.cluster_of(job), &job.facts()),
@@ -174,8 +176,14 @@ impl Engine {
         self.cluster.as_ref().or(job.submission.context.new_cluster.as_deref())
     }
 
-    /// Makes the calls of the job's end; without any it is done.
     pub(super) fn tell_end(&mut self, id: u64, now: Now) {
+        if !self.await_effect_run(id, now) {
+            self.ask_at_end(id, now);
+        }
+    }
+
+    /// Makes the calls of the job's end; without any it is done.
+    pub(super) fn ask_at_end(&mut self, id: u64, now: Now) {
         self.ask_nodes(id, CallStep::Hooks(HookPhase::Failed), self.end_calls(id), now);
     }
 
@@ -212,7 +220,9 @@ impl Engine {
             policy: policy.of(&phase.directory(&prefix)),
             prefix,
             probe: job.pre.is_unreached(node),
-            global: is_global.then(|| GlobalRun::new(HookPhase::Post, policy, job.done_effects())),
+            global: is_global.then(|| {
+                GlobalRun::new(HookPhase::Post, policy, job.done_effects().filter(|_| !job.effects_queued))
+            }),
             files: prepared.iter().flat_map(|prepared| prepared.files()).chain(files.clone()).collect(),
         })
     }
@@ -221,6 +231,7 @@ impl Engine {
     pub(super) fn end_told(&mut self, id: u64, mut reports: Vec<NodeReport>, duration_ms: u64, now: Now) {
         let JobPhase::Ending { prepared, policy, .. } = &self.jobs[&id].phase else { return };
         let prefix = prepared.as_ref().and_then(|prepared| prepared.hook_prefix.clone()).unwrap_or_default();
+        add_earlier(&mut reports, &self.jobs[&id].end);
         let lines = fold_post(&end_rules(policy, &prefix), &self.jobs[&id].silent_nodes(), &reports);
         limit_output(policy, &mut reports);
         let job = self.job_mut(id);
@@ -256,6 +267,7 @@ impl Engine {
 
     /// The scripts at the job's end are told to end, and nobody waits for them.
     pub(super) fn kill_end(&mut self, id: u64, now: Now) {
+        self.kill_effect_run(id);
         let nodes = self.awaited.remove(&id).map(|awaited| awaited.nodes).unwrap_or_default();
         if !nodes.is_empty() {
             self.end_hooks(id, HookPhase::Failed, nodes.into_keys().collect());
@@ -263,6 +275,21 @@ impl Engine {
         let text = "killed during its end hooks: the operation's changes remain".to_owned();
         self.job_mut(id).log(now.wall_ms, Level::Warning, LogEntry::Text(text));
         self.done(id, now);
+    }
+}
+
+/// Puts the results of the effects' post directories before those of the job's end.
+fn add_earlier(reports: &mut Vec<NodeReport>, earlier: &[NodeReport]) {
+    for first in earlier {
+        let same = reports.iter_mut().find(|report| report.node == first.node);
+        match (same.map(|report| &mut report.answer), &first.answer) {
+            (Some(NodeAnswer::Answered(result)), NodeAnswer::Answered(before)) => {
+                result.scripts.splice(..0, before.scripts.iter().cloned());
+                result.skipped.splice(..0, before.skipped.iter().cloned());
+                result.failure = before.failure.clone().or(result.failure.take());
+            }
+            (Some(_) | None, _) => reports.push(first.clone()),
+        }
     }
 }
 

@@ -39,6 +39,13 @@ impl FollowUps {
                 previous_stage = previous_stage.end..position;
             }
             let (id, uuid, mut context) = draw();
+            let is_free = |check: &Submission| {
+                submissions.iter().all(|it| it.dry_run || it.context.seed != check.context.seed)
+            };
+            let mut checks = submissions.iter().filter(|earlier| earlier.dry_run && !dry_run);
+            if let Some(check) = checks.find(|check| check.op.is_check_of(&op) && is_free(check)) {
+                context.seed = check.context.seed;
+            }
             context.awaits_admission = true;
             context.copy_bandwidth = parent.context.copy_bandwidth;
             context.purges = self.purges;

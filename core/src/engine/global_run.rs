@@ -14,6 +14,8 @@ pub struct GlobalRun {
     pub policy: HookPolicy,
     /// Their directories run after `global-pre.d`, or before `global-post.d`.
     pub effects: Vec<(EffectKind, HookPolicy)>,
+    /// Whether the global directory itself is left out.
+    pub is_effects_only: bool,
 }
 
 impl GlobalRun {
@@ -24,13 +26,19 @@ impl GlobalRun {
     ) -> Self {
         let env = Env::new().set("HOOKS_PATH", GLOBAL_PREFIX).set("HOOKS_PHASE", policy.version.phase(phase));
         let effects = effects.map(|kind| (kind, policy.of(&phase.directory(kind.prefix())))).collect();
-        GlobalRun { phase, env, policy: policy.of(&phase.directory(GLOBAL_PREFIX)), effects }
+        GlobalRun {
+            phase,
+            env,
+            policy: policy.of(&phase.directory(GLOBAL_PREFIX)),
+            effects,
+            is_effects_only: false,
+        }
     }
 
     /// Iterates over its directories, each with its policy.
     pub fn directories(&self) -> impl Iterator<Item = (String, &HookPolicy)> {
         let effects = self.effects.iter().map(|(kind, policy)| (kind.prefix(), policy));
-        let all = std::iter::once((GLOBAL_PREFIX, &self.policy)).chain(effects);
+        let all = (!self.is_effects_only).then_some((GLOBAL_PREFIX, &self.policy)).into_iter().chain(effects);
         all.map(|(prefix, policy)| (self.phase.directory(prefix), policy))
     }
 }

@@ -184,6 +184,7 @@ impl Engine {
             CallStep::Place => self.scripts_done(id, reports, now),
             CallStep::Retract => self.retracted(id, &reports, now),
             CallStep::Allocator
+            | CallStep::Effects
             | CallStep::Step(_)
             | CallStep::Undo(_)
             | CallStep::Cleanup(_)
@@ -212,23 +213,27 @@ impl Engine {
             }),
             GlobalGuard::IfReachable | GlobalGuard::Skipped => rules.with_outside(&self.local),
         };
-        fold_pre(&rules, master, reports)
+        let mut verdict =
+            fold_pre(&rules.with_submitter(submission.submitter()).with_approvals(), master, reports);
+        self.jobs[&id].apply_grants(prepared, &mut verdict);
+        verdict
     }
 
     fn pre_done(&mut self, id: u64, mut reports: Vec<NodeReport>, duration_ms: u64, now: Now) {
         let (prepared, _) = self.jobs[&id].work();
         limit_output(&prepared.policy, &mut reports);
         let mut verdict = self.pre_verdict(id, prepared, &reports);
+        let may_wait = self.jobs[&id].is_deferred_by(&verdict) && self.may_wait(id);
         let job = self.job_mut(id);
-        if job.submission.context.assumes.is_some() && !verdict.deferrals.is_empty() {
-            // Rule W6: a denial would keep the step itself from ever waiting.
+        if job.submission.context.assumes.is_some() && !may_wait && !verdict.deferrals.is_empty() {
+            // Rule W6: the dry run of a workflow shows that it would wait.
             let deferrals = std::mem::take(&mut verdict.deferrals);
             let text =
                 JobError::of_hooks(ErrorKind::Denied, "the job would be deferred by hooks", deferrals).text();
             verdict.warnings.push(text.trim_start_matches("denied: ").trim_end().to_owned());
         }
         let is_stopped = job.canceling || job.interrupted_too_often();
-        let defers = !is_stopped && job.is_deferred_by(&verdict);
+        let defers = !is_stopped && may_wait;
         job.timings.pre_ms = Some(duration_ms);
         if !defers || job.deferral.is_none() {
             log_phase(job, HookPhase::Pre, &reports, duration_ms, now);
@@ -256,23 +261,36 @@ impl Engine {
         } else if let Some(message) = verdict.master_unasked {
             Outcome::Error(JobError::new(ErrorKind::Failed, message))
         } else if !verdict.deferrals.is_empty() {
-            denied("a dry run does not wait, and the job would be deferred by hooks", verdict.deferrals)
+            let why = match (job.submission.dry_run, verdict.approvals.is_empty()) {
+                (true, true) => "a dry run does not wait, and the job would be deferred by hooks",
+                (true, false) => {
+                    "a dry run does not wait, and the job would need an approval, as required by hooks"
+                }
+                (false, _) => "it cannot wait while its guest is stopped, and would be deferred by hooks",
+            };
+            denied(why, verdict.deferrals)
         } else if job.submission.dry_run {
-            for line in job.work().0.effects.lines.clone() {
-                job.log(now.wall_ms, Level::Info, LogEntry::Text(format!("would {line}")));
-            }
-            self.tell_follow_ups(id, now);
-            // A workflow's verdict is that of its children.
-            if !self.jobs[&id].work().0.plan.awaits_follow_ups {
-                let text = "dry run: the operation would proceed; nothing was changed".to_owned();
-                self.job_mut(id).log(now.wall_ms, Level::Info, LogEntry::Text(text));
-            }
-            return self.succeed(id, now);
+            return self.end_dry_run(id, now);
         } else {
             job.enter(Stage::Step { index: 0, outputs: Vec::new() });
             return self.run_step(id, now);
         };
         self.finish(id, outcome, now);
+    }
+
+    fn end_dry_run(&mut self, id: u64, now: Now) {
+        let job = self.job_mut(id);
+        for line in job.work().0.effects.lines.clone() {
+            job.log(now.wall_ms, Level::Info, LogEntry::Text(format!("would {line}")));
+        }
+        self.tell_follow_ups(id, now);
+        // A workflow's verdict is that of its children.
+        if !self.jobs[&id].work().0.plan.awaits_follow_ups {
+            let text = "dry run: the operation would proceed; nothing was changed".to_owned();
+            self.job_mut(id).log(now.wall_ms, Level::Info, LogEntry::Text(text));
+        }
+        self.pass_approvals_on(id);
+        self.succeed(id, now);
     }
 
     fn post_done(&mut self, id: u64, mut reports: Vec<NodeReport>, duration_ms: u64, now: Now) {

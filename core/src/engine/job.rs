@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    CallStep, Deferral, DirectoryRun, ErrorKind, INTERRUPTIONS_MAX, JobError, JobPlacement, Outcome,
-    PlacingStep,
+    Approval, CallStep, Deferral, DirectoryRun, ErrorKind, INTERRUPTIONS_MAX, JobError, JobPlacement,
+    Outcome, PlacingStep,
     queue::{Dependency, Priority},
 };
 use crate::{
@@ -316,6 +316,12 @@ pub struct Job {
     /// The history of its deferrals, if a pre script has ever deferred it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deferral: Option<Box<Deferral>>,
+    /// Set once a guard has asked for an approval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approval: Option<Box<Approval>>,
+    /// Whether the post run of its effects has joined their queue.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub effects_queued: bool,
     /// The history of its placement, if it had nodes to choose or scripts to ask about them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<Box<JobPlacement>>,
@@ -385,6 +391,8 @@ impl Job {
             global_post_absent: false,
             children: Vec::new(),
             deferral: None,
+            approval: None,
+            effects_queued: false,
             placement: None,
             other_runs: Vec::new(),
         }

@@ -33,9 +33,11 @@ mod approval;
 mod backlog;
 mod brief;
 mod call_id;
+mod checks;
 mod cleanups;
 mod deferral;
 mod direct_change;
+mod effect_posts;
 mod elected;
 mod emptying;
 mod ending;
@@ -54,18 +56,24 @@ mod new_master;
 mod operation_file;
 mod other_runs;
 mod outcome;
+mod outline;
 mod placing;
+mod post_failures;
 mod precedence;
+mod present_state;
+mod preview_file;
 mod projects;
 mod queue;
 mod recover;
 mod redelivery;
 mod rerun;
+mod retries;
 mod revocation;
 mod slots;
 mod steps;
 mod team_locks;
 mod trash;
+mod usage_totals;
 mod workflow;
 
 use std::{
@@ -76,7 +84,11 @@ use std::{
 use uuid::Uuid;
 
 pub use admission::Admitted;
-pub use backlog::{BACKLOG_BYTES_MAX, BACKLOG_RUNS_MAX, Backlog, BacklogPart, MissedRun, NodeBacklog};
+pub use approval::{Approval, ApprovalRequest, Decision, Grant};
+pub use backlog::{
+    BACKLOG_BYTES_MAX, BACKLOG_RUNS_MAX, Backlog, BacklogPart, EffectRun, FailedRun, MissedRun, NodeBacklog,
+    ScriptFailure,
+};
 pub use brief::JobBrief;
 pub use call_id::{CallId, CallStep, END_STEP};
 pub use deferral::Deferral;
@@ -95,9 +107,12 @@ pub use other_runs::DirectoryRun;
 pub use outcome::{ErrorKind, JobError, Outcome};
 pub use placing::{AllocatorCall, DENIALS_MAX, JobPlacement, PlaceQuery, PlacingStep};
 pub use precedence::{MASTER_USER, STALLED_AFTER_MS};
+pub use present_state::PresentState;
+pub use preview_file::preview_file;
 pub use recover::Stored;
 pub use rerun::{HookRerun, RerunError, meaning};
 pub use trash::TrashNews;
+pub use usage_totals::UsageTotals;
 
 pub use queue::{DEPENDS_MAX, Dependency, Ending, Priority, PriorityError, WaitReason};
 
@@ -165,6 +180,12 @@ pub enum Input {
     Tick,
     /// A user asks for a deferred job's scripts to run again now.
     RetryJob { job: u64, caller: Box<crate::access::Caller> },
+    /// A person approves or rejects a job.
+    Decide(Box<Decision>),
+    /// The answer to [`Effect::RunEffectHooks`]; `None` if the call was never sent.
+    EffectHooksAnswered(CallId, Option<NodeReport>),
+    /// These failed post runs, by job and script, were repeated with success or dismissed.
+    FailuresCleared(Vec<(u64, String)>),
     /// A node's answer to [`Effect::Redeliver`] for this job.
     Redelivered(u64, NodeReport),
     /// The nodes' resources, as the master now knows them.
@@ -212,6 +233,11 @@ pub enum Effect {
     },
     /// Deliver a post run that a node missed. Its job may be finished or archived.
     Redeliver {
+        job_uuid: Uuid,
+        call: Box<HooksCall>,
+    },
+    /// Run the post directories of a job's effects. The job may be finished or archived.
+    RunEffectHooks {
         job_uuid: Uuid,
         call: Box<HooksCall>,
     },
@@ -347,14 +373,16 @@ pub struct Engine {
     /// The jobs in the phase Deferred.
     deferred: BTreeSet<u64>,
     /// The effects that deferred jobs have shown, while those jobs look for nodes.
-    last_rounds: BTreeMap<u64, approval::LastRound>,
+    last_rounds: BTreeMap<u64, retries::LastRound>,
     /// The restarts and recoveries that wait for their locks.
     interrupters: BTreeSet<u64>,
     ledger: Ledger,
+    usage: UsageTotals,
     /// The jobs that wait for the site's allocator; the first is being served.
     allocations: VecDeque<u64>,
     backlog: Backlog,
     deliveries: redelivery::Deliveries,
+    effect_queue: effect_posts::QueueState,
     /// Answers that came for calls no longer awaited.
     stale_answers: u64,
     output: Output,
@@ -383,9 +411,11 @@ impl Engine {
             last_rounds: BTreeMap::new(),
             interrupters: BTreeSet::new(),
             ledger: Ledger::default(),
+            usage: UsageTotals::default(),
             allocations: VecDeque::new(),
             backlog: Backlog::default(),
             deliveries: redelivery::Deliveries::default(),
+            effect_queue: effect_posts::QueueState::default(),
             stale_answers: 0,
             output: Output::default(),
         }
@@ -463,12 +493,17 @@ impl Engine {
                 self.expire_trash(now);
                 self.retry();
                 self.deliver_all(now);
+                self.effect_queue.wake();
             }
             Input::Tick => {
                 self.tick(now);
                 self.mark_stalled(now);
+                self.release_late_jobs(now);
             }
             Input::RetryJob { job, caller } => self.retry_job(job, *caller, now),
+            Input::Decide(decision) => self.decide(*decision, now),
+            Input::EffectHooksAnswered(call, report) => self.effect_hooks_answered(call, report, now),
+            Input::FailuresCleared(scripts) => self.clear_failures(&scripts),
             Input::Redelivered(job, report) => self.redelivered(job, &report, now),
             Input::Guards(node, reports) => self.guards_reported(node, &reports),
             Input::ReplicasLost(losses) => self.replicas_lost(losses),
@@ -483,6 +518,7 @@ impl Engine {
             Input::AllocatorAnswered(call, answer) => self.allocator_answered(&call, answer, now),
         }
         self.start_ready(now);
+        self.run_effect_hooks(now);
         std::mem::take(&mut self.output)
     }
 }

@@ -139,6 +139,7 @@ impl Engine {
             }
             CallStep::Hooks(HookPhase::Failed) => self.end_call(call.job, &report.node, GLOBAL_ATTEMPT),
             CallStep::Hooks(HookPhase::Post)
+            | CallStep::Effects
             | CallStep::Place
             | CallStep::Allocator
             | CallStep::Retract

@@ -3,25 +3,26 @@
 //! `docs/hooks/operation-file.md` documents the format. Keys may be added; any other change needs a new version.
 
 mod effects;
-mod objects;
+mod target;
 #[cfg(test)]
 mod tests;
+mod usage;
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use serde::Serialize;
 use uuid::Uuid;
 
-use self::{
-    effects::EffectPart,
-    objects::{Object, Target, cluster_object, instance_object},
-};
+use self::{effects::EffectPart, target::Target, usage::ProjectUsage};
 use super::{DirectChange, Job};
 use crate::{
-    access::Caller,
+    access::{Caller, Usage},
     hooks::timestamp,
     model::{Cluster, Instance},
-    ops::{JobEffects, ObjectKind, Op, Plan},
+    ops::{
+        JobEffects, ObjectKind, Op, Plan,
+        common::effects::objects::named::{Object, cluster_object, instance_object},
+    },
 };
 
 const VERSION: u32 = 1;
@@ -37,6 +38,7 @@ struct OperationFile<'a, R> {
     before: Option<Object<'a>>,
     after: Option<Object<'a>>,
     effects: Vec<EffectPart<'a>>,
+    usage: BTreeMap<&'a str, ProjectUsage<'a>>,
     deferral: Option<DeferralPart<'a>>,
 }
 
@@ -69,8 +71,18 @@ pub(super) fn object_uuid(op: &Op, cluster: Option<&Cluster>) -> Option<Uuid> {
     Target::of(op).find(cluster?, None).map(|object| object.uuid())
 }
 
-/// Renders the file. Without a plan, the object is the same before and after.
-pub(super) fn operation_file(job: &Job, cluster: Option<&Cluster>, plan: Option<&Plan>) -> String {
+/// Renders the file of a job that has no plan. The object is the same before and after.
+pub(super) fn unplanned_file(job: &Job, cluster: Option<&Cluster>) -> String {
+    operation_file(job, cluster, None, &mut |_| Usage::default())
+}
+
+/// Renders the file. `used` returns what a project uses without this job.
+pub(super) fn operation_file(
+    job: &Job,
+    cluster: Option<&Cluster>,
+    plan: Option<&Plan>,
+    used: &mut dyn FnMut(Uuid) -> Usage,
+) -> String {
     let submission = &job.submission;
     let target = Target::of(&submission.op);
     let edits = plan.map_or(&[][..], |plan| &plan.edits);
@@ -114,6 +126,11 @@ pub(super) fn operation_file(job: &Job, cluster: Option<&Cluster>, plan: Option<
         before,
         after,
         effects: parts,
+        usage: cluster
+            .zip(plan)
+            .zip(effects.as_ref())
+            .map(|((old, plan), effects)| usage::of(old, plan, effects, used))
+            .unwrap_or_default(),
         deferral: job.deferral.as_ref().map(|deferral| DeferralPart {
             count: deferral.round,
             since: timestamp(deferral.since_ms),
@@ -148,6 +165,7 @@ pub(super) fn direct_file(change: &DirectChange, cluster: &Cluster, caller: &Cal
         before: Some(cluster_object(cluster)),
         after: Some(cluster_object(cluster)),
         effects: change.effects.iter().map(|effect| EffectPart::of(effect, cluster, None)).collect(),
+        usage: BTreeMap::new(),
         deferral: None,
     };
     serde_json::to_string(&file).expect("its maps have keys that are text") + "\n"

@@ -4,6 +4,7 @@ use super::{Engine, Job, Level, LogEntry, Now, Priority, Stage, Submission};
 use crate::{
     access::CallerKind,
     calls::{Call, NodeCall},
+    hooks::Submitter,
 };
 
 /// The user of the jobs that the master submits itself.
@@ -26,6 +27,14 @@ impl Submission {
     /// Whether the master has submitted it to mend a failure: a restart, a recovery, a resync or a new replica.
     pub fn is_repair(&self) -> bool {
         self.is_by_master() && self.priority == Priority::FIRST
+    }
+
+    pub(super) fn submitter(&self) -> Submitter {
+        match (self.is_repair(), self.is_by_master()) {
+            (true, _) => Submitter::Repair,
+            (false, true) => Submitter::Routine,
+            (false, false) => Submitter::User,
+        }
     }
 
     /// Whether it is a repair that copies nothing.

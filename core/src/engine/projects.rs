@@ -2,7 +2,7 @@
 //!
 //! The plans of running jobs count towards a quota. They are stored, so a new master counts them too.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
@@ -11,20 +11,23 @@ use crate::{
     access::{Project, Resource, Usage},
     edit::Edit,
     model::{Cluster, Export},
-    ops::{InstanceChange, JobEffects, Plan, Refusal},
+    ops::{Plan, Refusal},
 };
 
 /// Returns what a plan adds to the usage of each project.
 fn growth(cluster: &Cluster, plan: &Plan) -> Vec<(Uuid, Usage)> {
-    let effects = JobEffects::of(cluster, plan);
-    let of_instance = |change: &InstanceChange| {
-        let after = change.after.as_ref()?;
-        Some((after.project, Usage::growth(cluster, change.before.as_ref(), after)))
-    };
+    let renamed = plan.edits.iter().find_map(|edit| {
+        if let Edit::InstanceRemove { instance } = edit { cluster.instances.get(instance) } else { None }
+    });
+    let claims = plan.claims().filter(|_| !plan.has_temporary_instance());
+    let instances = BTreeMap::from_iter(claims.map(|it| (it.uuid, it))).into_values().map(|after| {
+        let before = cluster.instances.get(&after.name).or(renamed).filter(|it| it.uuid == after.uuid);
+        (after.project, Usage::growth(cluster, before, after))
+    });
     let images = plan
         .new_images()
         .filter_map(|it| Some((it.project?, Usage::only(Resource::ImageMib, it.content.file_mib()))));
-    effects.edited().filter_map(of_instance).chain(images).collect()
+    instances.chain(images).collect()
 }
 
 fn claiming_projects(plan: &Plan) -> impl Iterator<Item = Uuid> {
@@ -37,8 +40,8 @@ fn new_exports(plan: &Plan) -> impl Iterator<Item = &Export> {
         .filter_map(|edit| if let Edit::ExportPut { export } = edit { Some(&**export) } else { None })
 }
 
-fn total(growth: &[(Uuid, Usage)], project: &Project) -> Usage {
-    growth.iter().filter(|(uuid, _)| *uuid == project.uuid).map(|(_, usage)| *usage).sum()
+fn total(growth: &[(Uuid, Usage)], project: Uuid) -> Usage {
+    growth.iter().filter(|(uuid, _)| *uuid == project).map(|(_, usage)| *usage).sum()
 }
 
 impl Engine {
@@ -122,6 +125,15 @@ impl Engine {
         Ok(())
     }
 
+    /// Returns what the plans of the other running jobs add to a project's usage.
+    pub(super) fn claimed_usage(&self, id: u64, project: Uuid) -> Usage {
+        let Some(cluster) = &self.cluster else { return Usage::default() };
+        let others = self.locks.holders().filter(|(other, _)| *other != id);
+        let plans = others.filter_map(|(other, _)| self.jobs[&other].uncommitted_plan());
+        let plans = plans.filter(|plan| claiming_projects(plan).any(|it| it == project));
+        plans.map(|plan| total(&growth(cluster, plan), project)).sum()
+    }
+
     /// Refuses a plan that needs more of a resource than its project has left.
     pub(super) fn check_quota(&self, id: u64, plan: &Plan) -> Result<(), Refusal> {
         let Some(cluster) = &self.cluster else { return Ok(()) };
@@ -135,15 +147,12 @@ impl Engine {
         }
         let own = growth(cluster, plan);
         for project in own.iter().filter_map(|(uuid, _)| cluster.project(*uuid)) {
-            let needed = total(&own, project);
+            let needed = total(&own, project.uuid);
             if needed == Usage::default() {
                 continue;
             }
-            let others = self.locks.holders().filter(|(other, _)| *other != id);
-            let plans = others.filter_map(|(other, _)| self.jobs[&other].uncommitted_plan());
-            let plans = plans.filter(|plan| claiming_projects(plan).any(|it| it == project.uuid));
-            let claimed = plans.map(|plan| total(&growth(cluster, plan), project));
-            check_room(project, needed, claimed.chain([cluster.usage(project.uuid)]).sum())?;
+            let used = [cluster.usage(project.uuid), self.claimed_usage(id, project.uuid)];
+            check_room(project, needed, used.into_iter().sum())?;
         }
         Ok(())
     }

@@ -230,6 +230,9 @@ impl Engine {
         if let Some(awaited) = self.awaited.get(&id).filter(|awaited| !awaited.nodes.is_empty()) {
             return Some(WaitReason::Hooks(awaited.nodes.keys().cloned().collect()));
         }
+        if self.effect_queue.holds(id) {
+            return Some(WaitReason::Hooks(vec![self.local.clone()]));
+        }
         if let Some(uuid) = self.filtering.holder(&self.jobs.get(&id)?.submission) {
             return Some(WaitReason::Filter(uuid));
         }

@@ -109,6 +109,7 @@ impl Engine {
         }
         engine.outdated_jobs_ended();
         engine.start_ready(now);
+        engine.run_effect_hooks(now);
         let output = std::mem::take(&mut engine.output);
         (engine, output)
     }

@@ -35,6 +35,7 @@ impl Engine {
         }
         self.deliveries.bytes = backlog.runs.values().map(|run| run.bytes()).sum();
         self.deliveries.next_order = backlog.runs.values().map(|run| run.order + 1).max().unwrap_or(0);
+        self.effect_queue.load(&backlog);
         self.backlog = backlog;
     }
 
@@ -164,6 +165,7 @@ impl Engine {
             self.forget_backlog(node);
         } else if let Edit::ClusterDestroy = edit {
             self.backlog.nodes.clone().keys().for_each(|node| self.forget_backlog(node));
+            self.forget_effect_runs();
         }
     }
 

@@ -309,6 +309,7 @@ impl Engine {
                 self.settle(|failed| failed.node() == Some(node));
             }
             self.prune_backlog(&edit);
+            self.usage.note(self.cluster.as_ref(), &edit);
             edit.apply(&mut self.cluster);
         }
         if let Some(cluster) = &mut self.cluster {

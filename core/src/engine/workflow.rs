@@ -31,6 +31,9 @@ impl Engine {
         if job.submission.dry_run {
             self.ask_follow_ups(id);
         }
+        let job = &self.jobs[&id];
+        let (env, files) = (self.end_env(job, &Outcome::Success), job.facts_after().1);
+        self.queue_effect_run(id, &env, &files, now);
         self.locks.release(id);
         self.awaited.remove(&id);
         let job = self.job_mut(id);

@@ -18,6 +18,13 @@ use crate::{
 const LINK_LOCAL: Ipv6Addr = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0);
 
 impl Nic {
+    /// Lists the single addresses among its `allowed_addresses`.
+    pub(crate) fn allowed_hosts(&self) -> Vec<IpAddr> {
+        let allowed =
+            self.params.get("allowed_addresses").and_then(AllowedAddresses::parse).unwrap_or_default();
+        allowed.ips.iter().filter(|it| **it == IpPrefix::host(it.first())).map(|it| it.first()).collect()
+    }
+
     /// Returns the groups that it has itself.
     pub fn own_groups(&self) -> GroupNames {
         self.params.get("security_groups").and_then(GroupNames::parse).unwrap_or_default()
@@ -80,9 +87,7 @@ impl Cluster {
         let subnet = self.network_of(nic).and_then(|it| it.subnet6).filter(|it| it.prefix() == 64);
         let mut all = Vec::from_iter(nic.ip);
         all.extend(subnet.map(|it| IpAddr::V6(slaac_address(it.first(), nic.mac))));
-        let allowed =
-            nic.params.get("allowed_addresses").and_then(AllowedAddresses::parse).unwrap_or_default();
-        all.extend(allowed.ips.iter().filter(|it| **it == IpPrefix::host(it.first())).map(|it| it.first()));
+        all.extend(nic.allowed_hosts());
         all.push(IpAddr::V6(slaac_address(LINK_LOCAL, nic.mac)));
         all
     }

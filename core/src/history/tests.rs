@@ -20,6 +20,7 @@ fn script(name: &str, outcome: ScriptOutcome, duration_ms: u64) -> ScriptResult 
         stderr,
         notes: Vec::new(),
         same_as: None,
+        origin: None,
     }
 }
 

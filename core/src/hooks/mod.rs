@@ -1,9 +1,11 @@
 //! The hook rules as pure functions: what a result means, which nodes run hooks, and with which environment.
 //!
-//! The rule numbers (`R1`, `E4`, ...) refer to `docs/hooks/rules.md`.
+//! The rule numbers (`R1`, `E4`, ...) refer to `docs/hooks/rules.md`, and those with a C to `docs/hooks/copies.md`.
 
 mod env;
 mod identical;
+mod mode;
+mod origins;
 mod output_limit;
 mod policy;
 mod report;
@@ -22,6 +24,8 @@ pub use env::{
     ROLL_PREFIX, SCRIPT_PATH, VARIABLE_PREFIX,
 };
 pub use identical::{GROUP_MIN, group_identical};
+pub use mode::{ScriptMode, ScriptModeError};
+pub use origins::{HookOrigin, HookOrigins, hides_copy};
 pub use output_limit::{NodeOutput, PHASE_OUTPUT_BYTES_MAX, SCRIPTS_MAX, limit_output};
 pub use policy::{
     BUDGET_MS_MIN, Class, DeferLimits, DirectoryPolicy, EXIT_DEFER, ExitCodes, HookPolicy, OnError,
@@ -44,5 +48,5 @@ pub use timeouts::{
 };
 pub use timestamp::timestamp;
 pub(crate) use verdict::summaries;
-pub use verdict::{Guards, Objection, Rules, Verdict, fold_post, fold_pre};
+pub use verdict::{Guards, Objection, Rules, Submitter, Verdict, fold_post, fold_pre};
 pub use version::{HOOKS_VERSION_FILE, HooksVersion};

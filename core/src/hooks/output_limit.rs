@@ -139,6 +139,7 @@ mod tests {
             stderr: Captured::default(),
             notes: Vec::new(),
             same_as: None,
+            origin: None,
         };
         let result = HookResult { scripts: vec![script], ..HookResult::default() };
         NodeReport {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    HooksVersion, ScriptOutcome,
+    HookPhase, HooksVersion, ScriptMode, ScriptOutcome,
     timeouts::{KILL_DEFAULT_MS, LimitBounds, TIMEOUT_MAX_DEFAULT_MS, WARN_DEFAULT_MS},
 };
 
@@ -81,11 +81,15 @@ pub struct HookPolicy {
     pub budget_ms: Option<u64>,
     /// `hook_policy`: what differs in single directories, by name (`node-add-pre.d`).
     pub directories: BTreeMap<String, DirectoryPolicy>,
+    /// The modes of guards, by `SCRIPT` for all directories or by `DIRECTORY/SCRIPT`. The result of [`HookPolicy::of`] has
+    /// only the first form.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub modes: BTreeMap<String, ScriptMode>,
     /// Whether [`EXIT_DEFER`] defers the job. Only a directory can set it, so it is false except in the result of
     /// [`HookPolicy::of`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub defer: bool,
-    /// Whether missed runs are delivered later (hook rule B1). Only a directory can set it.
+    /// Whether missed runs are delivered later (hook rule B1), or an effect's failed runs again (O4). Only a directory can set it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub redeliver: bool,
 }
@@ -160,6 +164,7 @@ impl Default for HookPolicy {
             kill_ms: KILL_DEFAULT_MS,
             budget_ms: None,
             directories: BTreeMap::new(),
+            modes: BTreeMap::new(),
             defer: false,
             redeliver: false,
         }
@@ -193,10 +198,35 @@ impl HookPolicy {
             kill_ms: own.kill_ms.unwrap_or(self.kill_ms),
             budget_ms: own.budget_ms.or(self.budget_ms).filter(|ms| *ms > 0),
             directories: BTreeMap::new(),
+            modes: self.modes_in(directory),
             defer: own.defer.unwrap_or(self.defer),
             redeliver: own.redeliver.unwrap_or(self.redeliver),
             ..*self
         }
+    }
+
+    fn modes_in(&self, directory: &str) -> BTreeMap<String, ScriptMode> {
+        if self.modes.is_empty() || !matches!(HookPhase::of_directory(directory), Some((_, HookPhase::Pre))) {
+            return BTreeMap::new();
+        }
+        let general =
+            self.modes.iter().filter(|(key, _)| !key.contains('/')).map(|(key, mode)| (key.as_str(), mode));
+        let own = self
+            .modes
+            .iter()
+            .filter_map(|(key, mode)| Some((key.strip_prefix(directory)?.strip_prefix('/')?, mode)));
+        general.chain(own).map(|(name, mode)| (name.to_owned(), mode.clone())).collect()
+    }
+
+    /// Returns the mode of a script in the result of [`HookPolicy::of`]. A directory before its name is ignored.
+    pub fn mode(&self, script: &str) -> ScriptMode {
+        let name = script.rsplit('/').next().unwrap_or(script);
+        self.modes.get(name).cloned().unwrap_or_default()
+    }
+
+    /// Returns the mode of a script in a directory.
+    pub fn mode_of(&self, directory: &str, script: &str) -> ScriptMode {
+        self.modes_in(directory).remove(script).unwrap_or_default()
     }
 
     /// Whether `unreachable=deny` is set on the directory itself.

@@ -106,6 +106,25 @@ pub struct ScriptResult {
     /// rule X10).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub same_as: Option<NodeName>,
+    /// The former master that has the original, if the script is a copy (hook rule C2).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<NodeName>,
+}
+
+impl ScriptResult {
+    /// Returns the result of a script that has not run, or whose run nobody has seen.
+    pub fn without_output(name: String, outcome: ScriptOutcome) -> Self {
+        ScriptResult {
+            name,
+            outcome,
+            duration_ms: 0,
+            stdout: Captured::default(),
+            stderr: Captured::default(),
+            notes: Vec::new(),
+            same_as: None,
+            origin: None,
+        }
+    }
 }
 
 /// The reason why an entry of a hook directory is skipped (hook rule D3).

@@ -35,7 +35,7 @@ pub struct Digest([u8; DIGEST_BYTES]);
 pub struct DigestError;
 
 impl Digest {
-    pub fn new(bytes: [u8; DIGEST_BYTES]) -> Self {
+    pub const fn new(bytes: [u8; DIGEST_BYTES]) -> Self {
         Digest(bytes)
     }
 
@@ -315,6 +315,11 @@ impl HookSet {
     /// The entries, by path bytewise.
     pub fn entries(&self) -> impl Iterator<Item = (&str, &SetEntry)> {
         self.entries.iter().map(|(path, entry)| (path.as_str(), entry))
+    }
+
+    /// The entry of a path, without following links.
+    pub fn get(&self, path: &str) -> Option<&SetEntry> {
+        self.entries.get(path)
     }
 
     /// Whether a path is an entry's.

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Class, HookPolicy, NodeAnswer, NodeReport, OnUnreachable, ScriptResult, group_identical};
+use super::{
+    Class, HookPolicy, NodeAnswer, NodeReport, OnUnreachable, ScriptMode, ScriptResult, group_identical,
+};
 use crate::{name_ranges::name_ranges, names::NodeName, text::duration};
 
 /// Unreachable nodes that get a log line each, with the cause. The others share one line, so that the log has room left.
@@ -22,12 +24,14 @@ pub struct Objection {
 }
 
 /// The outcome of a pre phase.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Verdict {
     /// Everything that denies; empty means allowed (R1: all are named, not only the first).
     pub objections: Vec<Objection>,
     /// The scripts that ask for the job to be deferred (W1).
     pub deferrals: Vec<Objection>,
+    /// The scripts whose denial a member of a group can overrule (G2), each with that group.
+    pub approvals: Vec<(Objection, String)>,
     /// Set when the executing master's own node gave no answer (R5): a failure, unless R11 makes it an objection too.
     pub master_unasked: Option<String>,
     /// Lines for the job's log.
@@ -43,6 +47,30 @@ pub struct Rules {
     /// A node outside of the operation's set, which runs the master's directories alone.
     outside: Option<NodeName>,
     guards: Option<Guards>,
+    submitter: Submitter,
+    /// Whether the request can wait for an approval.
+    can_wait: bool,
+}
+
+/// The origin of a request, as far as guards treat it differently.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Submitter {
+    User,
+    /// The cluster, for routine work such as a scheduled backup.
+    Routine,
+    Repair,
+}
+
+/// The meaning of one pre script's result.
+enum Judgment {
+    Allows,
+    /// With the reason why it does not deny, if its class says otherwise.
+    Warns(Option<String>),
+    Defers,
+    /// Asks a member of this group.
+    Asks(String),
+    /// With a remark.
+    Denies(Option<String>),
 }
 
 /// The directories that only the master's node runs, and that its silence may therefore not skip (hook rule R11).
@@ -56,7 +84,14 @@ pub struct Guards {
 
 impl Rules {
     pub fn new(policy: &HookPolicy, own: &str) -> Self {
-        Rules { own: policy.of(own), cluster: policy.clone(), outside: None, guards: None }
+        Rules {
+            own: policy.of(own),
+            cluster: policy.clone(),
+            outside: None,
+            guards: None,
+            submitter: Submitter::User,
+            can_wait: false,
+        }
     }
 
     /// Returns the rules of a directory that only the master runs, for an operation that has none of its own. Silence denies
@@ -76,6 +111,49 @@ impl Rules {
     #[must_use]
     pub fn with_guards(self, guards: Guards) -> Self {
         Rules { guards: Some(guards), ..self }
+    }
+
+    #[must_use]
+    pub fn with_submitter(self, submitter: Submitter) -> Self {
+        Rules { submitter, ..self }
+    }
+
+    /// Lets scripts in the mode `approve` ask. Otherwise they deny.
+    #[must_use]
+    pub fn with_approvals(self) -> Self {
+        Rules { can_wait: true, ..self }
+    }
+
+    fn judge(&self, script: &ScriptResult) -> Judgment {
+        let policy = self.of(script);
+        let class = policy.class(&script.outcome);
+        let excused = |why: &str| Judgment::Warns(Some(why.to_owned()));
+        match (class, policy.mode(&script.name)) {
+            (Class::Success, _) => Judgment::Allows,
+            (Class::Warning, _) => Judgment::Warns(None),
+            (Class::Deferred | Class::Error, ScriptMode::Warn) => excused("its mode is warn"),
+            (Class::Deferred | Class::Error, ScriptMode::Approve(_))
+                if self.submitter != Submitter::User && script.outcome.is_decision() =>
+            {
+                excused("the cluster's own jobs need no approval")
+            }
+            (Class::Deferred, _) => Judgment::Defers,
+            (Class::Error, ScriptMode::Approve(group)) if script.outcome.is_decision() => match self.can_wait
+            {
+                true => Judgment::Asks(group),
+                false => {
+                    Judgment::Denies(Some(format!("this cannot wait for an approval by the group {group}")))
+                }
+            },
+            (Class::Error, _)
+                if self.submitter == Submitter::Repair
+                    && script.origin.is_some()
+                    && script.outcome.is_failure_to_start() =>
+            {
+                excused("a copy that cannot start does not deny a repair")
+            }
+            (Class::Error, _) => Judgment::Denies(self.remark(script)),
+        }
     }
 
     /// Returns the policy of a script's directory.
@@ -120,16 +198,20 @@ impl Rules {
 
 /// Folds a pre phase; `master` is the node that has to answer (hook rule R5).
 pub fn fold_pre(rules: &Rules, master: &NodeName, reports: &[NodeReport]) -> Verdict {
-    let mut verdict =
-        Verdict { objections: Vec::new(), deferrals: Vec::new(), master_unasked: None, warnings: Vec::new() };
+    let mut verdict = Verdict::default();
     let mut unreached = Vec::new();
     for report in reports {
         let silence = fold_pre_node(rules, master, report, &mut verdict);
         unreached.extend(silence.map(|text| (&report.node, text)));
     }
-    let is_warning = |script: &ScriptResult| rules.of(script).class(&script.outcome) == Class::Warning;
-    let warnings = summaries(results(reports).filter(|(_, script)| is_warning(script)));
-    verdict.warnings = warnings.iter().map(|(nodes, script)| script.warning(nodes)).collect();
+    let is_warning = |script: &ScriptResult| matches!(rules.judge(script), Judgment::Warns(_));
+    for (nodes, script) in summaries(results(reports).filter(|(_, script)| is_warning(script))) {
+        let mut line = script.warning(&nodes);
+        if let Judgment::Warns(Some(why)) = rules.judge(&script) {
+            line.push_str(&format!(" (not enforced: {why})"));
+        }
+        verdict.warnings.push(line);
+    }
     verdict.warnings.extend(unreached_lines(unreached));
     verdict
 }
@@ -152,12 +234,16 @@ fn fold_pre_node(
         NodeAnswer::Lost => Some(format!("node {node} lost track of its scripts")),
     };
     for script in report.scripts() {
-        let objection =
-            || Objection { node: node.clone(), script: Some(script.clone()), reason: rules.remark(script) };
-        match rules.of(script).class(&script.outcome) {
-            Class::Success | Class::Warning => {}
-            Class::Deferred => verdict.deferrals.push(objection()),
-            Class::Error => verdict.objections.push(objection()),
+        let objection = |reason| Objection { node: node.clone(), script: Some(script.clone()), reason };
+        match rules.judge(script) {
+            Judgment::Allows | Judgment::Warns(_) => {}
+            Judgment::Defers => verdict.deferrals.push(objection(None)),
+            Judgment::Asks(group) => {
+                verdict
+                    .approvals
+                    .push((objection(Some(format!("needs an approval by the group {group}"))), group));
+            }
+            Judgment::Denies(remark) => verdict.objections.push(objection(remark)),
         }
     }
     let silence = silence?;
@@ -273,7 +359,8 @@ impl ScriptResult {
 
     /// One line: node, script, outcome, time.
     pub fn line(&self, node: impl std::fmt::Display) -> String {
-        format!("{node}: {}: {}, {}", self.name, self.outcome.text(), duration(self.duration_ms))
+        let origin = self.origin.as_ref().map(|node| format!(" (copy from {node})")).unwrap_or_default();
+        format!("{node}: {}{origin}: {}, {}", self.name, self.outcome.text(), duration(self.duration_ms))
     }
 }
 
@@ -318,6 +405,7 @@ mod tests {
             stderr: Captured::default(),
             notes: Vec::new(),
             same_as: None,
+            origin: None,
         });
         let result = HookResult { scripts: scripts.collect(), ..HookResult::default() };
         NodeReport { node: name(node), answer: NodeAnswer::Answered(result), duration_ms: 9 }

@@ -10,8 +10,8 @@ use super::{
     python, shell,
 };
 use crate::{
-    hooks::{HooksVersion, VARIABLE_PREFIX},
-    reference::{Presence, Reference, common_variables},
+    hooks::{HookPhase, HooksVersion, VARIABLE_PREFIX},
+    reference::{OperationHooks, Presence, Reference, common_variables},
 };
 
 /// A script's uses of `GANETI_*` variables. Names are without prefix.
@@ -106,11 +106,18 @@ pub fn other_version_reads(version: HooksVersion, directory: &str, content: &[u8
     if names.contains("HOOKS_VERSION") {
         return Vec::new();
     }
-    let is_set = |version, name: &str| {
-        Location::find(Reference::of(version), directory).is_some_and(|place| place.presence(name).is_some())
+    // A node has seconds to answer, and a whole reference plans every example. Most guards need one operation's, or none.
+    let is_set = |version, name: &str| match OperationHooks::of_pre_directory(version, directory) {
+        Some(operation) => operation.presence(HookPhase::Pre, name).is_some(),
+        None => Location::find(Reference::of(version), directory)
+            .is_some_and(|place| place.presence(name).is_some()),
     };
-    let is_foreign =
-        |name: &str| !is_set(version, name) && HooksVersion::ALL.into_iter().any(|other| is_set(other, name));
+    let is_common = |name: &str| common_variables().any(|(common, ..)| common == name);
+    let is_foreign = |name: &str| {
+        !is_common(name)
+            && !is_set(version, name)
+            && HooksVersion::ALL.into_iter().any(|other| is_set(other, name))
+    };
     let foreign = names.into_iter().filter(|name| !reads.assigned.contains(*name) && is_foreign(name));
     foreign.map(|name| format!("{VARIABLE_PREFIX}{name}")).collect()
 }
@@ -146,4 +153,19 @@ fn unknown(place: &Location<'_>, read: &Read, is_strict: bool) -> Finding {
         (None, []) => format!("no operation of interface version {} sets it", place.reference.version),
     };
     Finding::new(Rule::UnknownVariable, surprise, right).at(read.line)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_variables_of_the_other_version_are_reported() {
+        let script =
+            b"#!/bin/sh\necho $GANETI_INSTANCE_MAXMEM $GANETI_INSTANCE_NAME $GANETI_OP_ID $GANETI_OWN\n";
+        for directory in ["instance-modify-pre.d", "global-pre.d"] {
+            assert_eq!(other_version_reads(HooksVersion::V1, directory, script), ["GANETI_INSTANCE_MAXMEM"]);
+            assert_eq!(other_version_reads(HooksVersion::V2, directory, script), [""; 0]);
+        }
+    }
 }

@@ -50,8 +50,15 @@ impl Cluster {
 
     /// Returns the committed usage of a project, without that of its backups: see [`Cluster::backup_usage`].
     pub fn usage(&self, project: Uuid) -> Usage {
-        let images = self.images_of(project).map(|it| Usage::only(Resource::ImageMib, it.content.file_mib()));
-        self.instances.in_project(project).map(|instance| Usage::of(self, instance)).chain(images).sum()
+        self.instances
+            .in_project(project)
+            .map(|instance| Usage::of(self, instance))
+            .chain([self.image_usage(project)])
+            .sum()
+    }
+
+    pub(crate) fn image_usage(&self, project: Uuid) -> Usage {
+        Usage::only(Resource::ImageMib, self.images_of(project).map(|it| it.content.file_mib()).sum())
     }
 
     /// Returns the MiB that some backups count in each project. Pruning merges generations without recording their new sizes,

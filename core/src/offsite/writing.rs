@@ -148,31 +148,9 @@ impl Catalog {
         Ok(())
     }
 
-    /// Returns the backups of one cluster that its retention does not keep. The recorded uploads stay in any case.
-    ///
-    /// Superseded backups have a retention of their own, so that they neither displace the others nor go when a take-over is
-    /// about to be reversed.
+    /// See [`RemoteBackup::expired`].
     pub fn expired(&self, cluster: Uuid, retention: Retention, uploads: &[Upload]) -> BTreeSet<Uuid> {
-        let mut lineages = BTreeMap::<_, Vec<&Label>>::new();
-        for backup in self.backups.iter().rev() {
-            if backup.label.cluster != cluster {
-                continue;
-            }
-            let branch = if backup.is_superseded { Some(backup.label.claim) } else { None };
-            lineages.entry((backup.label.owner, branch)).or_default().push(&backup.label);
-        }
-        let recorded = BTreeSet::from_iter(uploads.iter().map(|it| (it.owner, it.created_ms)));
-        let mut expired = BTreeSet::new();
-        for mut labels in lineages.into_values() {
-            labels.dedup_by_key(|it| it.id);
-            let facts = Vec::from_iter(labels.iter().map(|it| (it.created_ms, it.state)));
-            for index in backup_state::expired(&facts, retention, &TimeZone::default()) {
-                if !recorded.contains(&(labels[index].owner, labels[index].created_ms)) {
-                    expired.insert(labels[index].id);
-                }
-            }
-        }
-        expired
+        RemoteBackup::expired(&self.backups, cluster, retention, uploads)
     }
 
     /// Whether any snapshot belongs to a backup.
@@ -202,6 +180,40 @@ impl Catalog {
         let own = wholly(unused.clone(), |it| it.cluster == cluster);
         let over = wholly(unused, is_over);
         own.into_iter().filter(|id| over.contains(id) || replaced.contains(id)).collect()
+    }
+}
+
+impl RemoteBackup {
+    /// Returns the backups of one cluster that its retention does not keep. The recorded uploads stay in any case.
+    ///
+    /// Superseded backups have a retention of their own, so that they neither displace the others nor go when a take-over is
+    /// about to be reversed.
+    pub fn expired(
+        sorted: &[Self],
+        cluster: Uuid,
+        retention: Retention,
+        uploads: &[Upload],
+    ) -> BTreeSet<Uuid> {
+        let mut lineages = BTreeMap::<_, Vec<&Label>>::new();
+        for backup in sorted.iter().rev() {
+            if backup.label.cluster != cluster {
+                continue;
+            }
+            let branch = if backup.is_superseded { Some(backup.label.claim) } else { None };
+            lineages.entry((backup.label.owner, branch)).or_default().push(&backup.label);
+        }
+        let recorded = BTreeSet::from_iter(uploads.iter().map(|it| (it.owner, it.created_ms)));
+        let mut expired = BTreeSet::new();
+        for mut labels in lineages.into_values() {
+            labels.dedup_by_key(|it| it.id);
+            let facts = Vec::from_iter(labels.iter().map(|it| (it.created_ms, it.state)));
+            for index in backup_state::expired(&facts, retention, &TimeZone::default()) {
+                if !recorded.contains(&(labels[index].owner, labels[index].created_ms)) {
+                    expired.insert(labels[index].id);
+                }
+            }
+        }
+        expired
     }
 }
 

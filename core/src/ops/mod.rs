@@ -83,13 +83,13 @@ pub use crate::{
 pub use common::condition::Condition;
 pub use common::context::{PendingNode, Repair, SubmitContext};
 pub use common::effects::{
-    DataKind, DataLocation, EffectKind, EffectSummary, InstanceChange, JobEffect, JobEffects,
+    DataKind, DataLocation, EffectKind, EffectSummary, InstanceChange, JobEffect, JobEffects, ObjectChange,
 };
 pub use common::hooks::points::{
     ADDRESS_GIVEN_UP, ADDRESS_TAKEN, ADDRESS_VARIABLES, AFTER_VARIABLES, AddressPoint, CONSOLE_PREFIX,
-    CONSOLE_VARIABLES, EVENT_POINTS, EventPoint, PLACE_CANDIDATES, PLACE_VARIABLES, PlaceSubject,
-    SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, console_env, direct_env, event_env, job_env,
-    place_env, point_directories, roll_env, sync_env,
+    CONSOLE_VARIABLES, EVENT_POINTS, EventPoint, PLACE_CANDIDATES, PLACE_NODES, PLACE_VARIABLES,
+    PlaceSubject, SYNC_PREFIX, SYNC_VARIABLES, address_env, address_points, console_env, direct_env,
+    event_env, job_env, place_env, point_directories, roll_env, sync_env,
 };
 pub use common::hooks::{HookObject, HookRow, Hooks};
 pub use common::placing::{OpenRoles, PlacementOptions, Survey, resolved};
@@ -410,11 +410,17 @@ macro_rules! operations {
 
         pub const ROWS: &[Row] = &[$($name::ROW),+];
 
+        /// The examples of the row with this index in [`ROWS`].
+        pub(crate) fn examples_of(index: usize) -> Vec<(Cluster, SubmitContext, Op)> {
+            let of_rows: [fn() -> Vec<(Cluster, SubmitContext, Op)>; ROWS.len()] = [$(|| {
+                $name::examples().into_iter().map(|(cluster, context, op)| (cluster, context, Op::$name(op))).collect()
+            }),+];
+            of_rows[index]()
+        }
+
         /// The examples of all rows.
         pub fn all_examples() -> Vec<(Cluster, SubmitContext, Op)> {
-            let mut all = Vec::new();
-            $(all.extend($name::examples().into_iter().map(|(cluster, context, op)| (cluster, context, Op::$name(op))));)+
-            all
+            (0..ROWS.len()).flat_map(examples_of).collect()
         }
     };
 }
@@ -551,11 +557,12 @@ pub use backup::{listed::Listed, site::SiteSurvey};
 pub use cluster::balance::BalanceStep;
 pub use cluster::defaults::DefaultsChange;
 pub use cluster::hook_limits::{DirectoryChange, HookLimitsChange};
+pub use cluster::hook_modes::ModeChange;
 pub(crate) use cluster::master_failover::master_edits;
 pub use cluster::modify::OnErrorChange;
 pub use cluster::reconcile::Reconciliation;
 pub use cluster::roll::RollAction;
-pub use common::hooks::directories::{hook_directories, used_directories};
+pub use common::hooks::directories::{follows_master, hook_directories, is_master_only, used_directories};
 pub use common::hooks::job_facts::JobFacts;
 pub use common::hooks::unused_directory::UnusedDirectory;
 pub use common::pending_addresses::PendingAddresses;

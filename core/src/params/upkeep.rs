@@ -33,6 +33,8 @@ params! {
     check_remotes_every: Period<1> = "never", Immediately;
     /// Interval of the check that reads all data of each remote.
     read_remotes_every: Period<1> = "never", Immediately;
+    /// Interval at which the guards are shown all instances, as by `gnt-hooks audit`.
+    audit_guards_every: Period<1> = "never", Immediately;
 }
 
 impl UpkeepParams {

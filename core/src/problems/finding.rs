@@ -16,7 +16,7 @@ pub struct Finding {
     pub error: bool,
     pub code: VerifyCode,
     pub condition: Option<GuestCondition>,
-    /// `cluster`, `node`, `instance`, a notification `target`, a `client` certificate, a `token` or a web `console`.
+    /// `cluster`, `node`, `instance`, `job`, a notification `target`, a `client` certificate, a `token` or a web `console`.
     pub object_type: String,
     pub object: String,
     pub text: String,
@@ -49,6 +49,8 @@ pub enum Key {
     Cluster(VerifyCode),
     /// A client certificate, a token or a console's certificate, by its name.
     Credential(VerifyCode, String),
+    /// A job that waits for an approval.
+    Job(String),
 }
 
 impl fmt::Display for Key {
@@ -59,6 +61,7 @@ impl fmt::Display for Key {
             Key::Instance(code, uuid) => write!(f, "instance/{uuid}/{}", code.as_str()),
             Key::Target(name) => write!(f, "target/{name}"),
             Key::Credential(code, name) => write!(f, "credential/{name}/{}", code.as_str()),
+            Key::Job(id) => write!(f, "job/{id}"),
             Key::Cluster(code) => write!(f, "cluster/{}", code.as_str()),
         }
     }
@@ -89,6 +92,7 @@ impl Finding {
 
     pub fn key(&self) -> Key {
         match (&self.owner, self.object_type.as_str()) {
+            (_, "job") => Key::Job(self.object.clone()),
             (Some(owner), _) => Key::Instance(self.code, owner.instance),
             (None, "node") => Key::Node(self.code, self.object.clone()),
             (None, "target") => Key::Target(self.object.clone()),

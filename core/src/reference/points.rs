@@ -12,6 +12,9 @@ use crate::{
     },
 };
 
+/// The common variables that scripts which run as a step of a job never have.
+const NOT_IN_STEPS: [&str; 3] = [crate::hooks::DELAY_VARIABLE, "DRY_RUN", "PRESENT_STATE"];
+
 /// The kind of a hook point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PointKind {
@@ -112,8 +115,7 @@ fn place() -> PointHooks {
 }
 
 fn roll() -> PointHooks {
-    let common =
-        COMMON.into_iter().filter(|(name, ..)| ![crate::hooks::DELAY_VARIABLE, "DRY_RUN"].contains(name));
+    let common = COMMON.into_iter().filter(|(name, ..)| !NOT_IN_STEPS.contains(name));
     let when = "once on each node that gnt-cluster roll has emptied; the last script may reboot the host, and the first \
                 error stops the roll";
     PointHooks {
@@ -126,8 +128,7 @@ fn roll() -> PointHooks {
 }
 
 fn drill() -> PointHooks {
-    let common =
-        COMMON.into_iter().filter(|(name, ..)| ![crate::hooks::DELAY_VARIABLE, "DRY_RUN"].contains(name));
+    let common = COMMON.into_iter().filter(|(name, ..)| !NOT_IN_STEPS.contains(name));
     let when =
         "on the node of a restore drill, once the guest agent has answered; the first error fails the drill";
     let own = &[
@@ -149,7 +150,7 @@ fn drill() -> PointHooks {
 fn console() -> PointHooks {
     let cluster = examples::cluster();
     let instance = cluster.instances.values().next().expect("the example has instances");
-    let common = common_of(console_env(&cluster, instance, &Caller::example(), "console"));
+    let common = common_of(console_env(&cluster, instance, &Caller::example(), "console", ""));
     let when = "before an instance's console, screen or log is opened, on the master and the primary node; an error denies \
                 access; there is no job: JOB_ID is 0 and OP_ID is OP_INSTANCE_CONSOLE";
     PointHooks {
@@ -201,7 +202,7 @@ pub fn points(version: HooksVersion) -> Vec<PointHooks> {
          current set, and after an error on the master's node all nodes keep theirs; there is no job: JOB_ID \
          is 0 and OP_ID is OP_HOOKS_SYNC"
             .to_owned(),
-        variables: SYNC_VARIABLES.iter().map(always).chain(common_of(sync_env(&cluster, "root", &Caller::example()))).collect(),
+        variables: SYNC_VARIABLES.iter().map(always).chain(common_of(sync_env(&cluster, "root", &Caller::example(), ""))).collect(),
     };
     [global(HookPhase::Pre), global(HookPhase::Post)]
         .into_iter()

@@ -22,6 +22,7 @@
 //! The sandbox implements [`Scratch`]. The results hold for the files of this machine as they were when the
 //! rehearsal started (the baseline, or *ground*), and for every other state in which the paths that the scripts accessed are the same.
 
+mod audit;
 mod case;
 mod checks;
 mod compare;
@@ -31,8 +32,11 @@ mod report;
 mod runs;
 mod state;
 
+pub use audit::{AuditTally, Doubted, GuardDenial, GuardDoubt, GuardPlaces, Judgment};
 pub use case::{HookCase, RecordedCases, cases_of};
 pub use finding::{Difference, Finding, Grade, IgnoreReason, Problem, Subject};
-pub use report::{CheckProgress, CheckStage, Decision, DecisionChange, Remark, Report, Summary};
+pub use report::{
+    CheckProgress, CheckStage, Decision, DecisionChange, Remark, Report, Summary, TIMEOUTS_MAX,
+};
 pub use runs::Rehearsal;
 pub use state::{Answer, Change, Content, Entry, Outside, Run, Scratch, ScriptId, State};

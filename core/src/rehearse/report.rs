@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::Grade;
 use crate::hooks::ScriptResult;
 
+/// The timeouts after which a script is no longer asked for answers.
+pub const TIMEOUTS_MAX: u32 = 3;
+
 /// One message in the stream of a rehearsal on a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Report {
@@ -31,6 +34,8 @@ pub enum Report {
         script: Box<ScriptResult>,
         /// It asked for something that the sandbox lacks.
         is_blind: bool,
+        /// The reason for `is_blind`, in words. A node of the previous release gives none.
+        obstacle: String,
     },
 }
 

@@ -188,6 +188,11 @@ impl Pools {
         self.defaults.retain(|_, default| default != name);
     }
 
+    /// Iterates over the disk templates whose default a pool was made.
+    pub(crate) fn defaults_of(&self, pool: &PoolName) -> impl Iterator<Item = DiskTemplate> {
+        self.defaults.iter().filter(move |(_, name)| *name == pool).map(|(template, _)| *template)
+    }
+
     /// Returns the pool of the disks that name only a template.
     pub fn default_for(&self, template: DiskTemplate) -> Option<&Pool> {
         let built_in = || BUILT_IN.iter().find(|pool| serves(pool, template));

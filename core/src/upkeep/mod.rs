@@ -5,11 +5,13 @@
 mod advice;
 mod calendar;
 mod checks;
+mod guard_audit;
 mod removed;
 
 pub use self::{
     advice::advice,
     calendar::{Calendar, Horizon},
     checks::{Check, CheckLog, is_due},
+    guard_audit::GuardAudit,
     removed::{RemovedOwners, removal, removed_generations},
 };

@@ -425,8 +425,11 @@ impl Drive {
     pub(crate) fn recover(&mut self) {
         let jobs: Vec<Job> = self.stored_jobs.values().map(read_back).collect();
         self.pending.clear();
-        let (engine, output) =
-            Engine::recover(self.local.clone(), Stored::new(self.stored_cluster.clone(), jobs), self.now);
+        let stored = Stored {
+            backlog: self.engine.backlog().clone(),
+            ..Stored::new(self.stored_cluster.clone(), jobs)
+        };
+        let (engine, output) = Engine::recover(self.local.clone(), stored, self.now);
         self.engine = engine;
         self.record(output);
     }
@@ -449,6 +452,9 @@ impl Drive {
             Effect::Admit { job, op, .. } => Some(Input::Admitted(job, Ok(Admitted::as_is(*op)))),
             Effect::RunAllocator(call) => {
                 Some(Input::AllocatorAnswered(call.id, Err("is missing".to_owned())))
+            }
+            Effect::RunEffectHooks { call, .. } => {
+                Some(Input::EffectHooksAnswered(call.id, Some(self.run_hooks(&call))))
             }
             Effect::Redeliver { call, .. } => Some(Input::Redelivered(call.id.job, self.run_hooks(&call))),
             Effect::Execute { id, call } | Effect::ExecuteAfter { id, call, .. } => {

@@ -8,7 +8,7 @@ use muster_core::{
     calls::{BackupCall, Call, NodeCall, RemoteTask},
     engine::{CallStep, Outcome},
     hooks::{HookPhase, HooksVersion},
-    model::{Cluster, Instance},
+    model::{Cluster, CopyState, Disk, Instance},
     ops::{EffectKind as Kind, JobEffects, ROWS},
 };
 use serde_json::Value;
@@ -38,12 +38,24 @@ fn settings(cluster: &Cluster, instance: &Instance) -> impl PartialEq {
     );
     let nics = Vec::from_iter(instance.nics.iter().map(|nic| cluster.nic_params_of(instance, nic)));
     let inherited = (cluster.be_of(instance), cluster.hv_of(instance), nics);
-    (fields(instance, &[ELSEWHERE, BOOKKEEPING].concat()), disks, inherited, instance.standby.is_some())
+    let schedules = Vec::from_iter(cluster.schedules_of(instance).cloned());
+    (
+        fields(instance, &[ELSEWHERE, BOOKKEEPING].concat()),
+        disks,
+        inherited,
+        instance.standby.is_some(),
+        schedules,
+    )
 }
 
 fn groups(cluster: &Cluster, instance: &Instance) -> Vec<String> {
     let all = instance.nics.iter().map(|nic| cluster.enforced_groups(instance, nic).to_string());
     all.filter(|names| !names.is_empty()).collect()
+}
+
+fn loses_replica(before: &Instance, after: &Instance) -> bool {
+    let good = |disk: &Disk| disk.mirrors.iter().filter(|it| it.state == CopyState::Consistent).count();
+    before.disks.iter().any(|was| after.disks.iter().any(|disk| disk.id == was.id && good(disk) < good(was)))
 }
 
 fn instance_changes(old: &Cluster, new: &Cluster) -> Vec<Change> {
@@ -70,6 +82,7 @@ fn instance_changes(old: &Cluster, new: &Cluster) -> Vec<Change> {
                     ),
                     (Kind::Interrupt, before.up && !after.up),
                     (Kind::Start, !before.up && after.up),
+                    (Kind::LoseRedundancy, loses_replica(&before, &after)),
                     (Kind::ChangeAccess, before.project != after.project),
                     (Kind::ChangeFirewall, groups(old, &before) != groups(new, &after)),
                 ]

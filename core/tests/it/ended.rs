@@ -22,7 +22,9 @@ fn a_node_that_fell_silent_is_told_of_the_jobs_end() {
             for node in nodes {
                 let hooks = [((node.clone(), phase), HookFault::Unreachable)].into();
                 let drive = Drive::run(&case, Faults { hooks, ..Faults::default() });
-                assert!(drive.ended.contains(&JOB), "{} {phase:?}: {node}", case.name);
+                // The order follows the run of its effects, which waits for that node.
+                let has_run = *node == drive.local && !drive.engine.backlog().effect_runs.is_empty();
+                assert!(drive.ended.contains(&JOB) || has_run, "{} {phase:?}: {node}", case.name);
                 told += 1;
             }
         }

@@ -22,8 +22,9 @@ const INTERRUPTS: [Interrupt; 6] = [
 
 /// Runs of `global-post.d`.
 fn global_posts(drive: &Drive) -> Vec<&HooksCall> {
-    let is_post =
-        |call: &&HooksCall| call.global.as_ref().is_some_and(|global| global.phase == HookPhase::Post);
+    let is_post = |call: &&HooksCall| {
+        call.global.as_ref().is_some_and(|global| global.phase == HookPhase::Post && !global.is_effects_only)
+    };
     drive.hook_runs.iter().filter(is_post).collect()
 }
 

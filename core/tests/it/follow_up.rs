@@ -169,6 +169,7 @@ fn verified(outcome: hooks::ScriptOutcome) -> (Job, Vec<String>) {
             stderr: hooks::Captured::default(),
             notes: Vec::new(),
             same_as: None,
+            origin: None,
         };
         let result =
             HookResult { scripts: is_it.then_some(script).into_iter().collect(), ..HookResult::default() };

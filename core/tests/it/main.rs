@@ -5,6 +5,7 @@ mod approval;
 mod cancel;
 mod copy_check;
 mod drive;
+mod effect_objects;
 mod effects;
 mod emptying;
 mod ended;

@@ -56,7 +56,13 @@ impl Queue {
     }
 
     fn handle(&mut self, input: Input) {
-        self.effects.extend(self.engine.handle(input, Now::default()).effects);
+        for effect in self.engine.handle(input, Now::default()).effects {
+            if let Effect::RunEffectHooks { call, .. } = effect {
+                self.handle(call.without_scripts());
+            } else {
+                self.effects.push(effect);
+            }
+        }
     }
 
     fn submit(&mut self, submission: Submission) {

@@ -23,6 +23,7 @@ pub(crate) fn run(engine: &mut Engine, id: u64, op: Op, answer: impl Fn(&Call) -
                 calls.push(call.clone());
                 Input::CallAnswered(id, answer(&call))
             }
+            Effect::RunEffectHooks { call, .. } => call.without_scripts(),
             Effect::Admit { .. }
             | Effect::EndJob { .. }
             | Effect::Redeliver { .. }

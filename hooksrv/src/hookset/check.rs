@@ -142,7 +142,7 @@ fn is_program(path: &Path) -> bool {
 }
 
 /// Whether this host has an interpreter.
-fn is_there(interpreter: Interpreter<'_>) -> bool {
+pub(crate) fn is_there(interpreter: Interpreter<'_>) -> bool {
     use std::os::unix::ffi::OsStrExt;
     match interpreter {
         Interpreter::Path(path) => is_program(Path::new(OsStr::from_bytes(path))),

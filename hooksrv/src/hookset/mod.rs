@@ -14,5 +14,6 @@ mod check;
 mod lock;
 mod sets;
 
+pub(crate) use check::is_there;
 pub(crate) use lock::{SetLock, prune_at_start};
 pub(crate) use sets::{HookSets, SetInUse};

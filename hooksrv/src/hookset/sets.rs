@@ -37,7 +37,7 @@ pub(crate) struct AssembledSet {
     pub(crate) path: PathBuf,
 }
 
-/// A guard that prevents the removal of a hook set while a run uses it.
+/// A guard that prevents the removal of a hook set, or of the working tree of copies, while a run uses it.
 #[derive(Debug)]
 pub(crate) struct SetInUse {
     path: PathBuf,

@@ -67,8 +67,12 @@ mod tests {
     };
 
     fn plan(names: &[&str]) -> Plan {
-        let script =
-            |name: &&str| Script { name: (*name).to_owned(), writable_by_others: false, from_cluster: false };
+        let script = |name: &&str| Script {
+            name: (*name).to_owned(),
+            writable_by_others: false,
+            from_cluster: false,
+            copy: None,
+        };
         let skipped = vec![Skipped { name: "50-off.disabled".to_owned(), reason: SkipReason::Disabled }];
         let decision = Decision { scripts: names.iter().map(script).collect(), skipped };
         let name = DirectoryName::new("node-add", HookPhase::Pre).unwrap();

@@ -51,6 +51,11 @@ fn listed(directory: ListedDirectory) -> v1::HookDirectory {
         warn_timeout_ms: script.limits.warn_ms,
         kill_timeout_ms: script.limits.kill_ms,
         from_cluster: script.from_cluster,
+        copy: script.copy.map(|copy| v1::HookScriptCopy {
+            origin: copy.origin.to_string(),
+            failure: copy.failure,
+            is_standby: false,
+        }),
         own_limits: Some(v1::OwnLimits {
             warn_timeout_ms: script.limits.own.warn_ms,
             kill_timeout_ms: script.limits.own.kill_ms,

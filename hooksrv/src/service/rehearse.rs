@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use muster_core::rehearse::HookCase;
+use muster_core::{ops::is_master_only, rehearse::HookCase};
 use muster_host::{error_chain, remove_dir};
 use muster_node::{Access, Agent, Events, MasterContext};
 use muster_proto::{
@@ -117,12 +117,22 @@ async fn rehearse(
     let set = spawn_blocking(move || sets.hold_current()).await;
     let set = set.map_err(|error| Status::internal(error.to_string()))?;
     let set = set.map_err(|error| Status::internal(error_chain(&error)))?;
+    let copies = Arc::clone(&hooks.copies);
+    let copies = spawn_blocking(move || copies.hold()).await;
+    let copies = copies.map_err(|error| Status::internal(error.to_string()))?;
+    // An operation's own directory includes the copies only on the master's node (hook rule C2).
+    let is_master = cases.iter().any(|on| on.case.env.get("MASTER") == Some(on.node.as_str()));
+    let mut used = Vec::clone(&copies.scripts);
+    used.retain(|copy| is_master || is_master_only(&copy.directory));
     let in_use = HookDirs {
+        copies: used,
         own: hooks.supervisors.runner().hooks_dir().to_owned(),
         set: set.as_ref().map(|set| set.path().to_owned()),
     };
     let new = begin.with_set.then(|| HookDirs { set: Some(turn.dir.join("set")), ..in_use.clone() });
     let (hook_dirs, in_use) = match new {
+        // Without a comparison, the scripts that the new set leaves unchanged are run too.
+        Some(new) if begin.answers_only => (new, None),
         Some(new) => (new, Some(in_use)),
         None => (in_use, None),
     };
@@ -136,6 +146,7 @@ async fn rehearse(
         overlays: (0..begin.overlays).map(overlay).collect(),
         ignored: begin.ignored.into_iter().map(PathBuf::from).collect(),
         answers_only: begin.answers_only,
+        given_up: begin.given_up,
     };
     let mut trial = trial.start().await.map_err(failed)?;
     while let Some(report) = trial.next().await.map_err(failed)? {

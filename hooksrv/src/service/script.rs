@@ -30,6 +30,8 @@ pub(super) async fn serve(
         return Ok(Response::new(facts_wanted()));
     }
     request.env = hooks.complete(request.env);
+    // An admin can try a copy on any candidate.
+    request.extras.with_copies = true;
     let supervisors = Arc::clone(&hooks.supervisors);
     let stream = run_script(&supervisors, &hooks.calls, id, digest, job, request, &script).await;
     let stream: CallStream<_, _> = match stream {

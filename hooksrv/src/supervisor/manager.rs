@@ -53,7 +53,7 @@ impl HookSupervisors {
         let supervisors = Arc::clone(self);
         Box::new(move |context| {
             Box::pin(async move {
-                // The supervisor holds the plan's set as well, but only once it has begun.
+                // The supervisor holds the plan's set and trees as well, but only once it has begun.
                 let _in_use = plan.in_use();
                 let id = context.id().clone();
                 let request = SupervisorRequest {

@@ -1,7 +1,7 @@
 //! The daemon's listeners: a Unix socket for this host and a TCP port for the others. Their routes change when the
 //! daemon becomes the master; connections survive the change.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{convert::Infallible, net::IpAddr, sync::Arc};
 
 use arc_swap::ArcSwapOption;
 use muster_host::{
@@ -9,13 +9,17 @@ use muster_host::{
     tasks::{self, Task},
 };
 use muster_proto::transport::{
-    Admission, Certificate, Connections, IdentityKind, NotAdmitted, Role, SocketPolicy, common_services,
-    serve_tls, serve_unix,
+    Admission, Certificate, Connections, HEALTH_WATCH, IdentityKind, NotAdmitted, Peer, Role, SocketPolicy,
+    is_standard, master_common_services, serve_tls, serve_unix,
 };
 use tokio::{sync::mpsc::Receiver, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
+use tonic::{
+    body::Body,
+    service::{AxumBody, AxumRouter, Routes},
+};
 use tonic_health::{ServingStatus, server::HealthReporter};
+use tower::{ServiceExt, service_fn};
 
 use super::{
     local_socket::LocalSocket,
@@ -60,13 +64,44 @@ impl Admission for Admissions {
     }
 }
 
+/// The routes of the TCP port. They differ from those of the local socket only in health and reflection.
+#[derive(Clone)]
+struct PortRoutes {
+    common: Routes,
+    /// Has a health service that serves only on the master.
+    mastership: Routes,
+    present: ActiveRoutes,
+}
+
+impl PortRoutes {
+    fn into_routes(self) -> Routes {
+        let port = service_fn(move |request| self.clone().answer(request));
+        Routes::from(AxumRouter::new().fallback_service(port))
+    }
+
+    async fn answer(self, request: http::Request<AxumBody>) -> Result<http::Response<Body>, Infallible> {
+        let is_anonymous = matches!(request.extensions().get::<Peer>(), Some(Peer::TlsAnonymous { .. }));
+        if !is_anonymous || !is_standard(request.uri().path()) {
+            return self.common.oneshot(request).await;
+        }
+        if request.uri().path() == HEALTH_WATCH {
+            return self.mastership.oneshot(request).await;
+        }
+        // The master checks the caller's token, and a standby names the master.
+        self.present.oneshot(request).await
+    }
+}
+
 pub(crate) struct Listeners {
     present: ActiveRoutes,
     accepted: Arc<ArcSwapOption<AcceptedCertificates>>,
     pub(crate) connections: Connections,
     pub(crate) port: Arc<TcpPort>,
     local: JoinHandle<()>,
+    /// The daemon's health, for this host and the other daemons.
     health: HealthReporter,
+    /// The health that clients watch. Their stream stays open on a standby, so they learn of its election at once.
+    mastership: HealthReporter,
 }
 
 impl Listeners {
@@ -83,17 +118,21 @@ impl Listeners {
         let present = ActiveRoutes::new(candidate.level.clone());
         let standby = Standby { candidate: candidate.clone(), present: present.clone() };
         present.set(standby.routes(), None);
-        let (common, health) = common_services();
+        let (common, health) = master_common_services();
         health.set_service_status("", ServingStatus::NotServing).await;
         let routes = common.add_service(candidate::server(candidate));
         let routes = Routes::from(routes.into_axum_router().fallback_service(present.clone()));
+        let (mastership, watched) = tonic_health::server::health_reporter();
+        mastership.set_service_status("", ServingStatus::NotServing).await;
+        let port_routes =
+            PortRoutes { common: routes.clone(), mastership: Routes::new(watched), present: present.clone() };
         let accepted = Arc::new(ArcSwapOption::empty());
         let admissions = Arc::new(Admissions { candidate: candidate.clone(), master: accepted.clone() });
         let connections = Connections::default();
         let (port, opened) = TcpPort::new(config.listen, candidate.own.tls.clone(), stop.clone());
         Task::essential("tcp-port").spawn(serve_port(
             opened,
-            routes.clone(),
+            port_routes.into_routes(),
             admissions,
             connections.clone(),
             stop.clone(),
@@ -107,7 +146,7 @@ impl Listeners {
                 stop.cancel();
             }
         });
-        Ok(Self { present, accepted, connections, port: Arc::new(port), local, health })
+        Ok(Self { present, accepted, connections, port: Arc::new(port), local, health, mastership })
     }
 
     /// Serves what a master does, from the next request on.
@@ -124,6 +163,9 @@ impl Listeners {
     /// Tells who asks for this daemon's health that it serves.
     pub(crate) async fn ready(&self) {
         self.health.set_service_status("", ServingStatus::Serving).await;
+        if self.present.is_master() {
+            self.mastership.set_service_status("", ServingStatus::Serving).await;
+        }
     }
 
     /// Returns when nobody is served any more. The daemon's end has begun.

@@ -32,6 +32,7 @@ use crate::{
         guests::{recovery::Recovery, watcher::Watcher},
         hosts::{
             enrol::Enrolment,
+            hook_copies::{self, HookCopies},
             hookset::{self, HookSets, HookSource},
             host_facts::HostFactsStore,
             master_address::AddressManager,
@@ -201,7 +202,9 @@ impl Promotion<'_> {
         let hook_sets =
             Arc::new(HookSets::new(handle.clone(), self.hook_source.clone(), &self.config.state_dir));
         hook_sets.load(records)?;
-        handle.nodes.set_before_hooks(hookset::before_hooks(Arc::downgrade(&hook_sets)));
+        let hook_copies = Arc::new(HookCopies::load(handle.clone(), records, cluster)?);
+        let send_set = hookset::before_hooks(Arc::downgrade(&hook_sets));
+        handle.nodes.set_before_hooks(hook_copies::before_hooks(Arc::downgrade(&hook_copies), send_set));
         Ok(LeaderState {
             handle,
             candidate: self.candidate.clone(),
@@ -210,6 +213,7 @@ impl Promotion<'_> {
             accepted,
             enrolment,
             hook_sets,
+            hook_copies,
             host_facts,
             watcher: Arc::new(Watcher::load(records)?),
             recovery: Arc::new(Recovery::load(records)?),

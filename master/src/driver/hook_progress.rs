@@ -86,6 +86,7 @@ fn without_output(script: &ScriptResult) -> ScriptResult {
         stderr: Captured::default(),
         notes: Vec::new(),
         same_as: None,
+        origin: script.origin.clone(),
     }
 }
 

@@ -40,7 +40,8 @@ use muster_core::{
     access::Caller,
     edit::ConfigPart,
     engine::{
-        Backlog, BacklogPart, Effect, Engine, Input, Job, JobBrief, JobFilter, Now, Stage, Stored, WaitReason,
+        Backlog, BacklogPart, Decision, Effect, Engine, Input, Job, JobBrief, JobFilter, Now, Stage, Stored,
+        WaitReason,
     },
     model::Cluster,
     names::NodeName,
@@ -104,6 +105,8 @@ pub enum Command {
         caller: Box<Caller>,
         reply: CancelReply,
     },
+    /// A user approves or rejects a job.
+    Decide(Box<Decision>, CancelReply),
     /// A job's script wants to wait for a job's end.
     Follow {
         parent: u64,
@@ -253,6 +256,7 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             Command::Submit(request, reply) => self.submit(*request, reply),
             Command::Cancel(job, kill, reply) => self.cancel(job, kill, reply),
             Command::RetryJob { job, caller, reply } => self.retry_job(job, caller, reply),
+            Command::Decide(decision, reply) => self.decide(decision, reply),
             Command::Follow { parent, job, reply } => {
                 let answer = self.follow(parent, job);
                 self.released.replies.push(Box::new(move || reply(answer)));
@@ -396,7 +400,10 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
             (false, _) => Err(format!("there is no job {job}")),
             (true, Some(why)) => Err(why),
             (true, None) => {
-                let message = match self.engine.job(job).and_then(|retried| retried.why_no_approval(&caller))
+                let message = match self
+                    .engine
+                    .job(job)
+                    .and_then(|retried| retried.why_no_approval(self.engine.cluster(), &caller))
                 {
                     Some(why) => format!("job {job} is being retried, but this is no approval: {why}"),
                     None => format!("job {job} is being retried"),
@@ -404,6 +411,21 @@ impl<S: Store, C: Clock, I: Ids> Driver<S, C, I> {
                 self.input(Input::RetryJob { job, caller });
                 Ok(message)
             }
+        };
+        self.released.replies.push(Box::new(move || reply(answer)));
+    }
+
+    fn decide(&mut self, decision: Box<Decision>, reply: CancelReply) {
+        let answer = if let Some(why) = self.engine.decision_refused(&decision) {
+            Err(why)
+        } else {
+            let (job, approves) = (decision.job, decision.approves);
+            self.input(Input::Decide(decision));
+            Ok(match self.engine.job(job).and_then(|job| job.awaited_approval()) {
+                _ if !approves => format!("job {job} is rejected"),
+                Some(rest) => format!("job {job} is approved, but also needs the group {}", rest.groups()),
+                None => format!("job {job} is approved, and goes on if its effects are still the same"),
+            })
         };
         self.released.replies.push(Box::new(move || reply(answer)));
     }

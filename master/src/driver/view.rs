@@ -210,7 +210,9 @@ impl View {
     pub fn alive_on(&self, node: &NodeName) -> AliveJobs {
         // In this order: a run is in the backlog before its job has ended.
         let alive = self.alive();
-        alive.with_backlog(lock_read(&self.backlog).jobs_of(node))
+        let backlog = lock_read(&self.backlog);
+        let running = backlog.next_effect_run().map(|run| run.job);
+        alive.with_backlog(backlog.jobs_of(node)).with_backlog(running.as_slice())
     }
 
     pub fn queue_rules(&self) -> QueueRules {

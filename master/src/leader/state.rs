@@ -25,8 +25,8 @@ use super::{
     events::{notifications::Notifier, problems::Problems},
     guests::{recovery::Recovery, watcher::Watcher},
     hosts::{
-        enrol::Enrolment, firewalls::Firewalls, hookset::HookSets, host_facts::HostFactsStore,
-        images::Fetches, level, master_address::AddressManager,
+        enrol::Enrolment, firewalls::Firewalls, hook_copies::HookCopies, hookset::HookSets,
+        host_facts::HostFactsStore, images::Fetches, level, master_address::AddressManager,
     },
 };
 use crate::{
@@ -44,6 +44,7 @@ pub(crate) struct LeaderState {
     pub(crate) accepted: Arc<AcceptedCertificates>,
     pub(crate) enrolment: Arc<Enrolment>,
     pub(crate) hook_sets: Arc<HookSets>,
+    pub(crate) hook_copies: Arc<HookCopies>,
     pub(crate) host_facts: Arc<HostFactsStore>,
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) recovery: Arc<Recovery>,

@@ -2,7 +2,7 @@
 
 use muster_core::{
     problems::Finding,
-    upkeep::{Calendar, CheckLog, RemovedOwners},
+    upkeep::{Calendar, CheckLog, GuardAudit, RemovedOwners},
 };
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,7 @@ pub(crate) struct UpkeepRecords {
     pub(crate) calendar: Durable<Calendar>,
     pub(crate) checks: Durable<CheckLog>,
     pub(crate) verification: Durable<Verification>,
+    pub(crate) guard_audit: Durable<GuardAudit>,
     pub(crate) removed: Durable<RemovedOwners>,
 }
 
@@ -30,6 +31,7 @@ impl UpkeepRecords {
             calendar: Durable::load(records, keys::CALENDAR)?,
             checks: Durable::load(records, keys::CHECKS)?,
             verification: Durable::load(records, keys::VERIFICATION)?,
+            guard_audit: Durable::load(records, keys::GUARD_AUDIT)?,
             removed: Durable::load(records, keys::REMOVED_OWNERS)?,
         })
     }
@@ -39,6 +41,7 @@ impl UpkeepRecords {
         self.calendar.clear();
         self.checks.clear();
         self.verification.clear();
+        self.guard_audit.clear();
         self.removed.clear();
     }
 }

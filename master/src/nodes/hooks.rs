@@ -14,6 +14,7 @@ use muster_core::{
     },
     ops::EffectKind,
 };
+use muster_host::Level;
 use muster_proto::{
     convert::hooks::HookWireError,
     v1::{self, run_hooks_event::Event},
@@ -81,6 +82,7 @@ impl RunHooks {
             exit_codes: ExitCodes::Strict,
             timeout: OnTimeout::default(),
             defer: false,
+            modes: BTreeMap::new(),
             ..prepared.policy.of(&HookPhase::Pre.directory(prefix))
         };
         Some(RunHooks {
@@ -102,12 +104,18 @@ impl RunHooks {
         RunHooks { call_id, job: id.job, phase, prefix, env, policy, probe, global, files }
     }
 
+    /// Whether the master keeps it until its node takes it.
+    fn is_queued(&self) -> bool {
+        self.policy.redeliver || self.global.as_ref().is_some_and(|global| global.is_effects_only)
+    }
+
     pub(super) fn request(&self) -> v1::RunHooksRequest {
         let global = self.global.as_ref().map(|global| v1::GlobalRun {
             phase: v1::HookPhase::from(global.phase).into(),
             env: wire_env(&global.env),
             policy: Some(global.policy.clone().into()),
             effects: global.effects.iter().map(wire_effect).collect(),
+            effects_only: global.is_effects_only,
         });
         let files = self.files.iter().map(|(variable, content)| v1::HookFile {
             variable: wire_name(variable),
@@ -124,6 +132,7 @@ impl RunHooks {
             files: files.collect(),
             policy: Some(self.policy.clone().into()),
             facts_serial: 0,
+            with_copies: false,
         }
     }
 }
@@ -203,7 +212,7 @@ impl NodeClient {
                 NodeAnswer::NotReached { why: NotReached::new(reason), partial }
             }
             // It may take the call after an upgrade, from the next master, or when its disk has room (hook rule B1).
-            Err(error) if run.policy.redeliver && !collected.is_taken && may_pass(&error) => {
+            Err(error) if run.is_queued() && !collected.is_taken && may_pass(&error) => {
                 NodeAnswer::NotReached { why: NotReached::new(error.to_string()), partial: received(None) }
             }
             Err(CallError::Refused { message, .. } | CallError::Incompatible(message)) => {
@@ -267,6 +276,9 @@ impl NodeClient {
         self.before_hooks().await;
         request.context = Some(self.inner.shared.context());
         request.facts_serial = *self.inner.shared.facts_serial.borrow();
+        let settings = &self.inner.shared.settings;
+        // A node of the previous release does not know the field.
+        request.with_copies = *self.name() == settings.local && settings.level.get() == Level::CURRENT;
         let error = |status| self.inner.shared.error_after(link.idle(), &status);
         let mut events = link.hooks().run_hooks(request.clone()).await.map_err(error)?.into_inner();
         let mut facts_brought = false;

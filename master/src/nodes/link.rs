@@ -22,7 +22,8 @@ use muster_proto::{
     v1::{
         self, agent_service_client::AgentServiceClient, hook_service_client::HookServiceClient,
         node_command_service_client::NodeCommandServiceClient,
-        node_firewall_service_client::NodeFirewallServiceClient, node_service_client::NodeServiceClient,
+        node_firewall_service_client::NodeFirewallServiceClient,
+        node_hook_copy_service_client::NodeHookCopyServiceClient, node_service_client::NodeServiceClient,
         transfer_service_client::TransferServiceClient,
     },
 };
@@ -97,6 +98,10 @@ impl Link {
 
     pub(super) fn hooks(&self) -> HookServiceClient<PacedChannel> {
         HookServiceClient::new(self.channel.clone())
+    }
+
+    pub(super) fn hook_copies(&self) -> NodeHookCopyServiceClient<PacedChannel> {
+        NodeHookCopyServiceClient::new(self.channel.clone())
     }
 
     pub(super) fn node(&self) -> NodeServiceClient<PacedChannel> {

@@ -7,6 +7,7 @@
 //! | `execute`, `copy`, `fence` | the steps of operations |
 //! | `images` | transfers of uploaded images |
 //! | `hooks`, `script`, `rehearse`, `hookset` | running and rehearsing hook scripts, and sending the hook set |
+//! | `hook_copies`, `local_guards` | carrying copies of the master's scripts, and finding the guards that its node has not run |
 //! | `phase_timeout`, `inactive_scripts` | the timeout of a hook phase, and detection of scripts that never run |
 //! | `agent`, `command`, `console`, `address` | the other calls |
 //! | `watch`, `facts` | background tasks: receiving the node's state, sending the cluster's facts |
@@ -31,6 +32,7 @@ mod execute;
 mod facts;
 mod fence;
 mod firewall;
+mod hook_copies;
 mod hooks;
 mod hookset;
 pub(crate) mod images;
@@ -59,7 +61,6 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::error::epoch_seen;
 pub use self::{
     client::NodeClient,
     command::SentFile,
@@ -72,3 +73,4 @@ pub use self::{
     registry::NodeRegistry,
     shared::{Leadership, OnNodeState, Settings},
 };
+pub(crate) use self::{error::epoch_seen, hook_copies::HeldVersions};

@@ -39,6 +39,7 @@ struct Inner {
     shared: Arc<Shared>,
     local: NodeClient,
     members: RwLock<BTreeMap<NodeName, Member>>,
+    post_turn: tokio::sync::Mutex<()>,
 }
 
 /// A node of the configuration, with its background tasks.
@@ -64,7 +65,14 @@ impl NodeRegistry {
         let name = settings.local.clone();
         let shared = Shared::new(settings);
         let local = NodeClient::new(name, target, shared.clone());
-        NodeRegistry { inner: Arc::new(Inner { shared, local, members: RwLock::default() }) }
+        let inner =
+            Inner { shared, local, members: RwLock::default(), post_turn: tokio::sync::Mutex::new(()) };
+        NodeRegistry { inner: Arc::new(inner) }
+    }
+
+    /// Returns the lock that each run of an effect's post directory holds, so that no run overtakes another.
+    pub(crate) fn post_turn(&self) -> &tokio::sync::Mutex<()> {
+        &self.inner.post_turn
     }
 
     /// Sets what every call tells the nodes of this master. With another cluster, epoch or master all nodes are greeted
@@ -159,8 +167,22 @@ impl NodeRegistry {
         self.inner.local.clone()
     }
 
-    /// Tells whether this host may have scripts in a hook directory. It reads the disk, so it needs no node daemon.
+    /// Sets the scripts of former masters that this host has as copies, each as `DIRECTORY/SCRIPT`.
+    pub(crate) fn set_copied_scripts(&self, scripts: BTreeSet<String>) {
+        self.inner.shared.copied_scripts.store(Arc::new(scripts));
+    }
+
+    /// Returns the names of those scripts in one directory.
+    pub(super) fn copied_scripts(&self, directory: &str) -> Vec<String> {
+        let (scripts, prefix) = (self.inner.shared.copied_scripts.load_full(), format!("{directory}/"));
+        scripts.iter().filter_map(|script| script.strip_prefix(prefix.as_str())).map(str::to_owned).collect()
+    }
+
+    /// Tells whether this host may have scripts in a hook directory, its own or copies. It needs no node daemon.
     pub async fn has_local_scripts(&self, directory: &str) -> bool {
+        if !self.copied_scripts(directory).is_empty() {
+            return true;
+        }
         let roots = &self.inner.shared.settings.local_hook_roots;
         let paths: Vec<_> = roots.iter().map(|root| root.join(directory)).collect();
         let is_empty = move || {

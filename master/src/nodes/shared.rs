@@ -2,6 +2,7 @@
 //! problems.
 
 use std::{
+    collections::BTreeSet,
     path::PathBuf,
     sync::{
         Arc, Mutex, OnceLock,
@@ -81,6 +82,8 @@ pub(super) struct Shared {
     pub(super) connected: Notify,
     /// Called before hooks run on a node; none in a registry that has no sets to bring.
     pub(super) before_hooks: OnceLock<BeforeHooks>,
+    /// The scripts of former masters that this host has as copies, as `DIRECTORY/SCRIPT`.
+    pub(super) copied_scripts: ArcSwap<BTreeSet<String>>,
 }
 
 impl Shared {
@@ -101,6 +104,7 @@ impl Shared {
             certificate_lapsed: Notify::new(),
             connected: Notify::new(),
             before_hooks: OnceLock::new(),
+            copied_scripts: ArcSwap::default(),
         })
     }
 

@@ -11,7 +11,7 @@ use muster_core::{
     text::visible_line,
 };
 use muster_proto::{
-    convert::backup_files,
+    convert::{backup_files, operation},
     v1::{
         self,
         backup_file_event::{Chosen, Event},
@@ -43,7 +43,7 @@ type Sender = mpsc::Sender<Result<v1::BackupFileEvent, Status>>;
 
 pub(super) struct BackupFiles(pub(super) Arc<LeaderState>);
 
-fn for_guards(request: &FileRequest, access: &FileAccess, gets: bool) -> DirectChange {
+fn for_guards(request: &FileRequest, access: &FileAccess, gets: bool, reason: &str) -> DirectChange {
     let fields = [
         ("instance", request.instance.to_string()),
         ("backup", access.backup.to_string()),
@@ -53,7 +53,7 @@ fn for_guards(request: &FileRequest, access: &FileAccess, gets: bool) -> DirectC
         op_id: if gets { "OP_BACKUP_GET_FILE" } else { "OP_BACKUP_LIST_FILES" },
         target: request.instance.to_string(),
         request: fields.map(|(name, value)| (name.to_owned(), value)).into(),
-        reason: String::new(),
+        reason: reason.to_owned(),
         project: access.project.clone(),
         effects: access.effects.clone(),
     }
@@ -83,10 +83,12 @@ impl BackupFiles {
         call: &ClientRequest,
         request: &mut FileRequest,
         gets: bool,
+        reason: &str,
     ) -> Result<FileAccess, Status> {
         call.audit(|entry| {
             (entry.target, entry.detail) = (request.instance.to_string(), request.path.to_string())
         });
+        call.audit_reason(reason);
         let cluster = self.0.handle.cluster()?;
         let mut source = request.source(&cluster, &call.who).map_err(denied)?;
         offsite::read_backup(&self.0, &cluster, &mut source, Purpose::Read).await?;
@@ -96,7 +98,8 @@ impl BackupFiles {
                 (request.instance.to_string(), access.project.clone().unwrap_or_default());
             entry.detail = format!("backup {}: {}", access.backup, request.path);
         });
-        change_hooks::ask_as(call, &access.caller, &for_guards(request, &access, gets)).await?;
+        call.audit_reason(reason);
+        change_hooks::ask_as(call, &access.caller, &for_guards(request, &access, gets, reason)).await?;
         for disk in &mut access.disks {
             if let BackupImage::Remote { remote, .. } = disk {
                 offsite::unlock(&self.0, remote).map_err(Status::failed_precondition)?;
@@ -112,13 +115,14 @@ impl BackupFiles {
     ) -> Result<Response<Events>, Status> {
         let (call, wire) = (ClientRequest::of(&request)?, request.into_inner());
         let mut request = backup_files::request(&wire)?;
+        let reason = operation::reason(wire.reason)?;
         let permit = REQUESTS.try_acquire().map_err(|_| {
             Status::resource_exhausted(format!(
                 "{REQUESTS_MAX} requests for files are running: try again later"
             ))
         })?;
         let FileAccess { backup, chosen, warnings, node, disks, .. } =
-            self.admit(&call, &mut request, gets).await?;
+            self.admit(&call, &mut request, gets, &reason).await?;
 
         let (term, image) = (self.0.clone(), disks.first().cloned());
         let (path, disks) = (request.path.to_string(), disks.into_iter().map(Into::into).collect());

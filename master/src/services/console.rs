@@ -12,7 +12,10 @@ use muster_core::{
     model::Instance,
     names::NodeName,
 };
-use muster_proto::v1::{self, instance_console_input::Input};
+use muster_proto::{
+    convert,
+    v1::{self, instance_console_input::Input},
+};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::timeout,
@@ -77,7 +80,7 @@ pub(super) async fn log(
     request: v1::GetInstanceLogRequest,
 ) -> Result<v1::GuestLog, Status> {
     let cluster = handle.cluster()?;
-    let instance = &allowed(handle, call, request.instance, "log").await?;
+    let instance = &allowed(handle, call, request.instance, "log", request.reason).await?;
     let name = request.node.unwrap_or_else(|| instance.primary.to_string());
     let node = nodes_named(&cluster, &[name])?.remove(0);
     if node.offline || node.hooks_only {
@@ -97,8 +100,11 @@ async fn allowed(
     call: &ClientRequest,
     name: String,
     kind: &'static str,
+    reason: String,
 ) -> Result<Instance, Status> {
     call.audit(|it| it.target.clone_from(&name));
+    let reason = convert::operation::reason(reason)?;
+    call.audit_reason(&reason);
     let visible = call.cluster()?;
     let instance = instances_named(&visible, &[name])?.remove(0);
     call.audit(|it| {
@@ -109,7 +115,7 @@ async fn allowed(
         .who
         .require(Need::Project(instance.project, Operator), &format!("the {kind} of {}", instance.name));
     let caller = muster_core::access::Caller { role: Some(role.map_err(denied)?), ..call.who.caller.clone() };
-    super::access::console_hooks::ask(handle, &*handle.cluster()?, instance, &caller, kind).await?;
+    super::access::console_hooks::ask(handle, &*handle.cluster()?, instance, &caller, kind, &reason).await?;
     Ok(instance.clone())
 }
 
@@ -144,11 +150,11 @@ async fn target(
 ) -> Result<(Instance, NodeClient), Status> {
     let first = timeout(FIRST_LIMIT, inputs.message()).await;
     let first = first.map_err(|_| Status::deadline_exceeded("timed out waiting for the instance name"))??;
-    let Some(v1::InstanceConsoleInput { input: Some(Input::Instance(name)) }) = first else {
+    let Some(v1::InstanceConsoleInput { input: Some(Input::Instance(name)), reason }) = first else {
         return Err(Status::invalid_argument("the first message must name the instance"));
     };
     let cluster = handle.cluster()?;
-    let instance = &allowed(handle, call, name, kind).await?;
+    let instance = &allowed(handle, call, name, kind, reason).await?;
     if cluster.nodes.get(&instance.primary).is_some_and(|node| node.offline) {
         let text = format!("the primary node {} of {} is marked offline", instance.primary, instance.name);
         return Err(Status::failed_precondition(text));
@@ -175,7 +181,7 @@ fn relay(
 fn typed(inputs: Streaming<v1::InstanceConsoleInput>) -> impl Stream<Item = Vec<u8>> + Send {
     stream::unfold(inputs, |mut inputs| async move {
         match inputs.message().await {
-            Ok(Some(v1::InstanceConsoleInput { input: Some(Input::Data(data)) }))
+            Ok(Some(v1::InstanceConsoleInput { input: Some(Input::Data(data)), .. }))
                 if data.len() <= INPUT_BYTES_MAX =>
             {
                 Some((data, inputs))

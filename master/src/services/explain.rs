@@ -7,15 +7,17 @@ use std::collections::BTreeMap;
 use muster_core::{
     access::Need,
     certificates::ClientRole,
+    engine::preview_file,
     explain::{ExplainRequest, Explanation, explain as explained},
     hooks::{Env, HookPhase, HookPolicy, OPERATION_VARIABLE, OwnLimits, SCRIPT_PATH, VARIABLE_PREFIX},
     model::Cluster,
     names::NodeName,
-    ops::{AFTER_VARIABLES, Authorized, GLOBAL_PREFIX, Op, Refusal, cluster_for},
+    ops::{AFTER_VARIABLES, Authorized, GLOBAL_PREFIX, Op, Refusal, cluster_for, is_master_only},
 };
 use muster_host::wall_clock_ms;
 use muster_proto::{
     convert::{
+        effects::effect_details,
         fields,
         hooks::version_to_wire,
         operation::{Submit, submit},
@@ -95,6 +97,9 @@ pub(super) async fn explain(
     let found = explained(question).map_err(refused)?;
     let listings = listings(handle, cluster, &found, &local).await;
     (answer.prefix, answer.effects) = (prefix.map(str::to_owned), found.prepared.effects.lines.clone());
+    let details = effect_details(&preview_file(&op, cluster, &found.prepared.plan), &call.audience());
+    answer.effect_details = details.list;
+    answer.effects_omitted = details.omitted;
     answer.placeholders = found.placeholders.iter().map(|name| format!("{VARIABLE_PREFIX}{name}")).collect();
     let phases = [HookPhase::Pre, HookPhase::Post].into_iter().filter(|phase| row.runs_in(version, *phase));
     let phases = phases.filter_map(|phase| Some(explained_phase(phase, prefix?, &found, &listings)));
@@ -221,7 +226,11 @@ fn explained_phase(
 
 fn explained_node(hooks: &v1::NodeHooks, directory: &str, env: &Env) -> v1::ExplainedNode {
     let listed = hooks.hooks.clone().unwrap_or_default();
-    let found = listed.directories.into_iter().find(|listed| listed.name == directory).unwrap_or_default();
+    let mut found =
+        listed.directories.into_iter().find(|listed| listed.name == directory).unwrap_or_default();
+    if !is_master_only(directory) {
+        found.scripts.retain(|script| !script.copy.as_ref().is_some_and(|copy| copy.is_standby));
+    }
     v1::ExplainedNode {
         node: hooks.node.clone(),
         not_reached: hooks.not_reached.clone(),

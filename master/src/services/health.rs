@@ -42,7 +42,7 @@ impl HealthService for Health {
     }
 
     async fn remove_silence(&self, request: Request<v1::RemoveSilenceRequest>) -> Answer<v1::Silence> {
-        silences::remove(&self.term, &*ClientRequest::of(&request)?, request.get_ref().id)
+        silences::remove(&self.term, &*ClientRequest::of(&request)?, request.into_inner())
             .await
             .map(Response::new)
     }

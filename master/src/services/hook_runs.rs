@@ -6,7 +6,7 @@ use std::{path::PathBuf, pin::Pin, sync::Arc, time::Duration};
 use futures::Stream;
 use muster_core::{
     engine::{HookRerun, Job, meaning},
-    hooks::HookPhase,
+    hooks::{Class, HookPhase},
     model::Node,
 };
 use muster_proto::v1::{self, hook_runs_service_server::HookRunsService, run_again_event::Event};
@@ -19,7 +19,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
-use super::{access::ClientRequest, command::PLACES, history, hook_cases, query::nodes_named, rehearse};
+use super::{
+    access::ClientRequest, command::PLACES, history, hook_cases, post_runs, query::nodes_named, rehearse,
+};
 use crate::{
     leader::{cluster_handle::ClusterHandle, health::loss_rehearsal::rehearse_loss, state::LeaderState},
     nodes::{CallError, NodeClient, RunHooks},
@@ -78,7 +80,15 @@ impl HookRunsService for HookRuns {
         let (events, stream) = mpsc::channel(EVENTS_MAX);
         let room = |_| Status::internal("a new channel has room");
         events.try_send(Ok(event(Event::Begun(begun)))).map_err(room)?;
-        let run = Run { handle: self.term.handle.clone(), client, script, again, events, _place: place };
+        let run = Run {
+            handle: self.term.handle.clone(),
+            client,
+            job: job_id,
+            script,
+            again,
+            events,
+            _place: place,
+        };
         tokio::spawn(run.watch());
         Ok(Response::new(Box::pin(ReceiverStream::new(stream))))
     }
@@ -92,6 +102,25 @@ impl HookRunsService for HookRuns {
             history::search(self.term.handle.clone(), self.store.clone(), &call, request.into_inner())
                 .await?;
         Ok(Response::new(answer))
+    }
+
+    async fn list_post_runs(
+        &self,
+        request: Request<v1::ListPostRunsRequest>,
+    ) -> Result<Response<v1::ListPostRunsResponse>, Status> {
+        self.term.handle.cluster()?;
+        Ok(Response::new(post_runs::list(
+            &self.term.handle,
+            &request.into_inner().filter.unwrap_or_default(),
+        )))
+    }
+
+    async fn dismiss_post_runs(
+        &self,
+        request: Request<v1::DismissPostRunsRequest>,
+    ) -> Result<Response<v1::DismissPostRunsResponse>, Status> {
+        let call = ClientRequest::of(&request)?;
+        post_runs::dismiss(&self.term.handle, &call, request.into_inner()).await.map(Response::new)
     }
 
     async fn list_hook_cases(
@@ -156,7 +185,7 @@ fn event(event: Event) -> v1::RunAgainEvent {
     v1::RunAgainEvent { event: Some(event) }
 }
 
-fn told(node: &str, error: CallError) -> Status {
+pub(super) fn told(node: &str, error: CallError) -> Status {
     match error {
         CallError::NotReached(why) => {
             Status::failed_precondition(format!("node {node} is unreachable: {why}"))
@@ -170,6 +199,7 @@ fn told(node: &str, error: CallError) -> Status {
 struct Run {
     handle: ClusterHandle,
     client: NodeClient,
+    job: u64,
     script: String,
     again: HookRerun,
     events: mpsc::Sender<Result<v1::RunAgainEvent, Status>>,
@@ -202,7 +232,12 @@ impl Run {
             }
             return;
         };
-        let done = ended.map_err(|error| told(node.as_str(), error)).map(|script| {
+        let mut ended = ended.map_err(|error| told(node.as_str(), error));
+        if ended.as_ref().is_ok_and(|script| self.again.policy.class(&script.outcome) <= Class::Warning) {
+            let path = format!("{}/{}", self.again.phase.directory(&self.again.prefix), self.script);
+            ended = post_runs::note_success(&self.handle, self.job, path).await.and(ended);
+        }
+        let done = ended.map(|script| {
             let (class, meaning) = meaning(self.again.phase, &self.again.policy, &script.outcome);
             let class = v1::ScriptClass::from(class).into();
             event(Event::Done(v1::RunAgainDone { script: Some(script.into()), class, meaning }))
@@ -214,7 +249,7 @@ impl Run {
 
 /// The call: under an id of its own, so that it neither joins the job's run nor is answered with its answer, and under a
 /// number that is no job's, so that nobody who ends a job ends it.
-fn call(uuid: Uuid, again: &HookRerun) -> RunHooks {
+pub(super) fn call(uuid: Uuid, again: &HookRerun) -> RunHooks {
     let (number, _, _, _) = uuid.as_fields();
     let step = match again.phase {
         HookPhase::Pre => "pre",

@@ -1,10 +1,18 @@
-//! `gnt-hooks sync` and `gnt-hooks diff`.
+//! `gnt-hooks sync`, `gnt-hooks diff` and `gnt-hooks forget`.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use muster_core::{hooks::Digest, model::Cluster, names::NodeName};
+use muster_core::{
+    hooks::{Digest, check_set_path},
+    model::Cluster,
+    names::NodeName,
+    text::listed_some,
+};
 use muster_host::error_chain;
-use muster_proto::v1::{self, hook_set_service_server::HookSetService, sync_hook_set_event::Event};
+use muster_proto::{
+    convert::operation,
+    v1::{self, hook_set_service_server::HookSetService, sync_hook_set_event::Event},
+};
 use tokio::{
     sync::{Semaphore, mpsc},
     time::{MissedTickBehavior, interval},
@@ -13,7 +21,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::{access::ClientRequest, permits::in_turn, query::nodes_named};
-use crate::leader::hosts::hookset::{Changes, HookSets, SyncFailure, SyncRequest, diff, sync};
+use crate::leader::hosts::{
+    hook_copies::HookCopies,
+    hookset::{Changes, HookSets, SyncFailure, SyncRequest, diff, sync},
+};
 
 /// The caller hears of a sync at least this often.
 const GOING_INTERVAL: Duration = Duration::from_secs(5);
@@ -21,12 +32,14 @@ const GOING_INTERVAL: Duration = Duration::from_secs(5);
 const EVENTS_WAITING_MAX: usize = 64;
 /// A caller that reads nothing for so long is not told any more.
 const TELL_LIMIT: Duration = Duration::from_secs(30);
+/// Forgotten scripts that an entry of the audit trail names.
+const AUDITED_MAX: usize = 10;
 
 /// Callers at once for whom nodes compare their sets; others wait.
 static DIFFS: Semaphore = Semaphore::const_new(2);
 
-/// The service of the cluster's own hook set.
-pub(crate) struct HookSetsGrpc(pub(crate) Arc<HookSets>);
+/// The service of the cluster's own hook set, and of the copies of the master's scripts.
+pub(crate) struct HookSetsGrpc(pub(crate) Arc<HookSets>, pub(crate) Arc<HookCopies>);
 
 type EventSender = mpsc::Sender<Result<v1::SyncHookSetEvent, Status>>;
 
@@ -42,6 +55,8 @@ impl HookSetService for HookSetsGrpc {
         let call = ClientRequest::of(&request)?;
         let user = call.user();
         let request = request.into_inner();
+        let reason = operation::reason(request.reason)?;
+        call.audit_reason(&reason);
         let nodes = node_names(&*sets.handle.cluster()?, &request.nodes)?;
         let digest = request.digest.as_deref().map(str::parse::<Digest>).transpose();
         let wish = SyncRequest {
@@ -52,6 +67,7 @@ impl HookSetService for HookSetsGrpc {
             only_read: request.only_read,
             digest: digest.map_err(|error| Status::invalid_argument(error.to_string()))?,
             user,
+            reason,
         };
         let dir = sets.source_dir().ok_or_else(|| Status::from(SyncFailure::NoSource))?;
         let (events, receiver) = mpsc::channel(EVENTS_WAITING_MAX);
@@ -81,6 +97,25 @@ impl HookSetService for HookSetsGrpc {
         let named = node_names(&cluster, &request.into_inner().nodes)?;
         let sets = self.0.clone();
         in_turn(&DIFFS, async move { diff(&sets, &cluster, &named).await }).await.map(Response::new)
+    }
+
+    async fn forget_hook_copies(
+        &self,
+        request: Request<v1::ForgetHookCopiesRequest>,
+    ) -> Result<Response<v1::ForgetHookCopiesResponse>, Status> {
+        let call = ClientRequest::of(&request)?;
+        let v1::ForgetHookCopiesRequest { node, script } = request.into_inner();
+        let node = NodeName::parse(&node).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        if script.as_deref().is_some_and(|script| check_set_path(script).is_err()) {
+            return Err(Status::invalid_argument(
+                "the script must be DIRECTORY/SCRIPT, such as global-pre.d/15-freeze",
+            ));
+        }
+        call.audit(|entry| entry.target = node.to_string());
+        self.0.handle.cluster()?;
+        let scripts = self.1.forget(&node, script.as_deref()).await?;
+        call.audit(|entry| entry.detail = listed_some(scripts.clone(), AUDITED_MAX).unwrap_or_default());
+        Ok(Response::new(v1::ForgetHookCopiesResponse { scripts }))
     }
 }
 

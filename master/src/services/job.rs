@@ -9,7 +9,7 @@ use muster_core::{
     engine::{Job, WaitReason},
 };
 use muster_proto::{
-    convert::job as convert,
+    convert::{approval, effects::Audience, job as convert},
     v1::{self, job_event::Event, job_service_server::JobService},
 };
 use tokio::sync::{mpsc, watch};
@@ -19,6 +19,7 @@ use tonic::{Request, Response, Status};
 use super::{
     access::{ClientRequest, denied},
     job_access::{check_control, check_visible, unknown},
+    job_approval::{asking_job, decide},
     job_list::{list, reason},
 };
 use crate::{
@@ -41,14 +42,15 @@ impl JobService for Jobs {
         check_visible(&self.0, &call, id).await?;
         let Some(view) = self.0.view.job(id) else {
             let job = self.finished(id).await?;
-            return Ok(Response::new(self.finished_whole(&job)));
+            return Ok(Response::new(self.finished_whole(&job, &call.audience())));
         };
         let waiting = if view.job.over() { Waiting::new() } else { self.0.ask(Command::Waiting).await? };
         let cluster = self.0.view.cluster();
         let job = v1::Job {
             hooks: view.hooks.as_deref().map(Into::into),
             progress: view.progress.as_ref().map(Into::into),
-            ..convert::job_whole(&view.job, reason(&view.job, &waiting), cluster.as_deref())
+            approval: asking_job(&self.0.view, id).and_then(|job| approval::whole(&job)),
+            ..convert::job_whole(&view.job, reason(&view.job, &waiting), cluster.as_deref(), &call.audience())
         };
         Ok(Response::new(job))
     }
@@ -78,9 +80,9 @@ impl JobService for Jobs {
             if self.0.view.finished_job(id).is_some() {
                 // It never changes again.
                 let (_, views) = watch::channel(JobView { job, progress: None, hooks: None });
-                tokio::spawn(follow(self.0.clone(), views, None, events));
+                tokio::spawn(follow(self.0.clone(), views, None, call.audience(), events));
             } else {
-                let done = event(Event::Done(self.finished_whole(&job)));
+                let done = event(Event::Done(self.finished_whole(&job, &call.audience())));
                 events.try_send(Ok(done)).map_err(|_| Status::internal("a new channel has room"))?;
             }
             return Ok(Response::new(Box::pin(stream)));
@@ -88,7 +90,7 @@ impl JobService for Jobs {
         if let Some(parent) = parent {
             may_follow(&self.0, parent, id).await?;
         }
-        tokio::spawn(follow(self.0.clone(), views, parent, events));
+        tokio::spawn(follow(self.0.clone(), views, parent, call.audience(), events));
         Ok(Response::new(Box::pin(stream)))
     }
 
@@ -117,6 +119,14 @@ impl JobService for Jobs {
         let caller = Box::new(call.who.caller.clone());
         let result = self.0.ask(|reply| Command::RetryJob { job, caller, reply }).await?;
         Ok(Response::new(v1::RetryJobResponse { message: result.map_err(|why| self.refusal(job, why))? }))
+    }
+
+    async fn decide_job(
+        &self,
+        request: Request<v1::DecideJobRequest>,
+    ) -> Result<Response<v1::DecideJobResponse>, Status> {
+        let call = ClientRequest::of(&request)?;
+        decide(&self.0, &call, request.into_inner()).await.map(Response::new)
     }
 
     async fn archive_jobs(
@@ -167,9 +177,9 @@ impl Jobs {
         self.0.finished_job(id).await?.ok_or_else(|| unknown(id))
     }
 
-    fn finished_whole(&self, job: &Job) -> v1::Job {
+    fn finished_whole(&self, job: &Job, audience: &Audience) -> v1::Job {
         let archived = self.0.view.finished_job(job.id()).is_none();
-        v1::Job { archived, ..convert::job_whole(job, None, None) }
+        v1::Job { archived, ..convert::job_whole(job, None, None, audience) }
     }
 }
 
@@ -203,6 +213,7 @@ async fn follow(
     handle: ClusterHandle,
     mut views: watch::Receiver<JobView>,
     parent: Option<u64>,
+    audience: Audience,
     events: mpsc::Sender<Result<v1::JobEvent, Status>>,
 ) {
     let mut lines = 0;
@@ -229,7 +240,8 @@ async fn follow(
             news.push(event(Event::Status(now.into())));
         }
         if job.over() {
-            news.push(event(Event::Done(convert::job_whole(job, reason, handle.view.cluster().as_deref()))));
+            let whole = convert::job_whole(job, reason, handle.view.cluster().as_deref(), &audience);
+            news.push(event(Event::Done(whole)));
         }
         for event in news {
             if events.send(Ok(event)).await.is_err() {

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use muster_core::{access::Need, certificates::ClientRole::Operator, engine::JobBrief, refusal::Refusal};
+use muster_core::{
+    access::Need, certificates::ClientRole::Operator, engine::JobBrief, ops::SubmitContext, refusal::Refusal,
+};
 use muster_proto::transport::refusal_status;
 use tonic::Status;
 
@@ -38,6 +40,20 @@ pub(super) async fn check_visible(
 
 /// A team cancels and retries its own jobs, but not the cluster's work on its instances, such as an evacuation.
 pub(super) fn check_control(handle: &ClusterHandle, call: &ClientRequest, id: u64) -> Result<(), Status> {
+    check_operator(handle, call, id, |context| context.is_confined)
+}
+
+/// Does the same for an approval, which a project's operator may also give to the job of an outsider.
+pub(super) fn check_decision(handle: &ClusterHandle, call: &ClientRequest, id: u64) -> Result<(), Status> {
+    check_operator(handle, call, id, |context| context.is_confined || !context.spans_projects)
+}
+
+fn check_operator(
+    handle: &ClusterHandle,
+    call: &ClientRequest,
+    id: u64,
+    is_teams: fn(&SubmitContext) -> bool,
+) -> Result<(), Status> {
     call.audit(|it| it.job = Some(id));
     let job = listed(&handle.view, id).ok_or_else(|| unknown(id))?;
     let project = job.project.as_ref();
@@ -48,7 +64,7 @@ pub(super) fn check_control(handle: &ClusterHandle, call: &ClientRequest, id: u6
     if !call.sees_job(&job) {
         return Err(unknown(id));
     }
-    let is_of_team = handle.view.job(id).is_none_or(|it| it.job.submission.context.is_confined);
+    let is_of_team = handle.view.job(id).is_none_or(|it| is_teams(&it.job.submission.context));
     let need =
         project.filter(|_| is_of_team).map_or(Need::Cluster(Operator), |it| Need::Project(it.uuid, Operator));
     call.who.require(need, &format!("controlling job {id}")).map(drop).map_err(denied)

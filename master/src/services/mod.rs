@@ -15,6 +15,7 @@
 //! | `verify` | `gnt-cluster verify` |
 //! | `explain`, `hookset` | `gnt-hooks explain`, `sync` and `diff` |
 //! | `hook_runs`, `history`, `hook_cases`, `rehearse` | `gnt-hooks run`, `history`, `cases` and `rehearse` |
+//! | `present_state` | `gnt-hooks audit` and `run --present` |
 //! | `backup`, `command`, `console` | backups and key export, commands and file copies on nodes, guest consoles |
 //! | `offsite`, `backup_files` | remotes and standby instances, and single files of backups |
 //! | `permits` | concurrency limits for expensive requests |
@@ -40,6 +41,7 @@ mod hookset;
 mod images;
 mod job;
 mod job_access;
+mod job_approval;
 mod job_filters;
 mod job_list;
 mod login;
@@ -51,6 +53,8 @@ mod ovf;
 mod permits;
 mod placement;
 mod pools;
+mod post_runs;
+mod present_state;
 mod query;
 mod reduced;
 mod rehearse;
@@ -62,6 +66,7 @@ mod watcher;
 
 use std::sync::Arc;
 
+use muster_proto::transport::master_common_services;
 use muster_proto::v1::{
     access_service_server::AccessServiceServer, backup_file_service_server::BackupFileServiceServer,
     backup_service_server::BackupServiceServer, command_service_server::CommandServiceServer,
@@ -72,8 +77,9 @@ use muster_proto::v1::{
     login_service_server::LoginServiceServer, notification_service_server::NotificationServiceServer,
     offsite_service_server::OffsiteServiceServer, operation_service_server::OperationServiceServer,
     ovf_service_server::OvfServiceServer, placement_service_server::PlacementServiceServer,
-    query_service_server::QueryServiceServer, schedule_service_server::ScheduleServiceServer,
-    summary_service_server::SummaryServiceServer, watcher_service_server::WatcherServiceServer,
+    present_state_service_server::PresentStateServiceServer, query_service_server::QueryServiceServer,
+    schedule_service_server::ScheduleServiceServer, summary_service_server::SummaryServiceServer,
+    watcher_service_server::WatcherServiceServer,
 };
 use tonic::service::Routes;
 
@@ -94,7 +100,10 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         watcher: term.watcher.clone(),
         recovery: term.recovery.clone(),
     };
-    let routes = Routes::new(OperationServiceServer::new(operation::Operations(master.clone())))
+    // Only callers with a token reach health and reflection here. The listeners answer all others.
+    let (standard, _) = master_common_services();
+    let routes = standard
+        .add_service(OperationServiceServer::new(operation::Operations(master.clone())))
         .add_service(BackupServiceServer::new(backups))
         .add_service(BackupFileServiceServer::new(backup_files::BackupFiles(term.clone())))
         .add_service(JobServiceServer::new(job::Jobs(handle.clone())))
@@ -107,8 +116,12 @@ pub(crate) fn routes(master: &Arc<Master>) -> Routes {
         .add_service(DesiredStateServiceServer::new(desired_state::DesiredState(term.clone())))
         .add_service(QueryServiceServer::new(queries))
         .add_service(SummaryServiceServer::new(summary::Summaries(term.clone())))
-        .add_service(HookSetServiceServer::new(hookset::HookSetsGrpc(term.hook_sets.clone())))
+        .add_service(HookSetServiceServer::new(hookset::HookSetsGrpc(
+            term.hook_sets.clone(),
+            term.hook_copies.clone(),
+        )))
         .add_service(HookRunsServiceServer::new(hook_runs))
+        .add_service(PresentStateServiceServer::new(present_state::PresentStates(term.clone())))
         .add_service(CommandServiceServer::new(command::Commands(handle.clone())))
         .add_service(ImageServiceServer::new(images::Images(handle.clone(), Default::default())))
         .add_service(OvfServiceServer::new(ovf::Ovf(handle.clone())))

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use muster_proto::v1::{self, notification_service_server::NotificationService};
+use muster_proto::{
+    convert::operation,
+    v1::{self, notification_service_server::NotificationService},
+};
 use tonic::{Request, Response, Status};
 
 use super::access::{ClientRequest, change_hooks};
@@ -22,8 +25,12 @@ impl Notifications {
         name: &str,
         target: &Target,
         verb: Verb,
+        reason: &str,
     ) -> Result<(), Status> {
-        let change = target.change(&*self.0.handle.cluster()?, name, verb);
+        let reason = operation::reason(reason.to_owned())?;
+        call.audit_reason(&reason);
+        let stored = self.0.notifier.get(name).ok();
+        let change = target.change(&*self.0.handle.cluster()?, name, stored.as_ref(), verb, reason);
         change_hooks::ask(call, &change).await
     }
 
@@ -32,7 +39,7 @@ impl Notifications {
         let (call, name) = (ClientRequest::of(request)?, &request.get_ref().name);
         call.audit(|entry| entry.target.clone_from(name));
         let target = self.0.notifier.get(name)?;
-        self.ask_guards(&call, name, &target, verb).await?;
+        self.ask_guards(&call, name, &target, verb, &request.get_ref().reason).await?;
         Ok(target)
     }
 }
@@ -54,12 +61,14 @@ impl NotificationService for Notifications {
         changed.sort();
         let request = request.into_inner();
         let target = self.0.notifier.preview(&self.0.handle, &request)?;
-        self.ask_guards(&call, &request.name, &target, Verb::Set).await?;
+        let reason = request.reason.clone();
+        self.ask_guards(&call, &request.name, &target, Verb::Set, &reason).await?;
         let info = self.0.notifier.set(&self.0.handle, request, &target).await?;
         let shown = changed
             .iter()
             .map(|name| format!("{name}={}", info.settings.get(name).map_or("", String::as_str)));
         call.audit(|entry| entry.detail = Vec::from_iter(shown).join(" "));
+        call.audit_reason(&reason);
         Ok(Response::new(info))
     }
 

@@ -10,7 +10,7 @@ use muster_core::{
     refusal::Refusal,
 };
 use muster_proto::{
-    convert::{self, operation::Submit},
+    convert::{self, effects::effect_details, operation::Submit},
     transport::{refusal_of, refusal_status, unmet, with_cause},
     v1::{self, operation_service_server::OperationService},
 };
@@ -86,12 +86,15 @@ impl OperationService for Operations {
         let (call, term) = (ClientRequest::of(&request)?, &self.0.term);
         let mut submit = convert::operation::submit(request.into_inner(), &call.host(&self.0.config.name))?;
         authorize(term, &call, &mut submit).await?;
-        let (summary, trash) = admission::effects(term, &submit.op, submit.purges)
+        let forecast = admission::effects(term, &submit.op, submit.purges)
             .map_err(|status| named(&submit.op, status))?;
+        let details = effect_details(&forecast.operation_file, &call.audience());
         Ok(Response::new(v1::PreviewResponse {
-            kinds: summary.kinds.iter().map(ToString::to_string).collect(),
-            effects: summary.lines,
-            trash,
+            kinds: forecast.summary.kinds.iter().map(ToString::to_string).collect(),
+            effects: forecast.summary.lines,
+            trash: forecast.trash,
+            effect_details: details.list,
+            effects_omitted: details.omitted,
         }))
     }
 }

@@ -251,6 +251,7 @@ impl QueryService for Queries {
     ) -> Result<Response<v1::ListNodeHooksResponse>, Status> {
         let cluster = self.term.handle.cluster()?;
         let nodes = nodes_named(&cluster, &request.into_inner().nodes)?;
+        self.term.hook_copies.sync().await;
         let asked = nodes.into_iter().map(|node| node_hooks(&self.term.handle, node));
         let nodes = futures::future::join_all(asked).await;
         Ok(Response::new(v1::ListNodeHooksResponse { nodes }))
@@ -444,7 +445,10 @@ pub(crate) async fn node_hooks(handle: &ClusterHandle, node: &Node) -> v1::NodeH
     let version = Some(muster_proto::convert::hooks::version_to_wire(policy.version));
     match handle.nodes.ask(node, async |client: NodeClient| client.inspect_hooks(version).await).await {
         Err(why) => hooks.not_reached = Some(why),
-        Ok(list) => {
+        Ok(mut list) => {
+            let is_standby = node.name != *handle.nodes.local().name();
+            let scripts = list.directories.iter_mut().flat_map(|directory| &mut directory.scripts);
+            scripts.filter_map(|script| script.copy.as_mut()).for_each(|copy| copy.is_standby = is_standby);
             hooks.unused = unused_directories(&list, policy.version);
             hooks.hooks = Some(explain::with_limits(list, &policy));
         }

@@ -1,9 +1,9 @@
-//! The backlog of post runs as records: one for each run, and one for each node's queue.
+//! The backlog of post runs as records: one for each run, each node's queue and each job's failures.
 
 use std::sync::Arc;
 
 use muster_core::{
-    engine::{Backlog, BacklogPart, MissedRun},
+    engine::{Backlog, BacklogPart, EffectRun, FailedRun, MissedRun},
     names::NodeName,
 };
 
@@ -20,6 +20,10 @@ pub fn backlog_records<'a>(backlog: &Backlog, changed: impl IntoIterator<Item = 
     for part in changed {
         let (key, value) = match part {
             BacklogPart::Run(job) => (keys::missed_run(*job), backlog.runs.get(job).map(encode)),
+            BacklogPart::EffectRun(order) => {
+                (keys::effect_run(*order), backlog.effect_runs.get(order).map(encode))
+            }
+            BacklogPart::Failure(job) => (keys::failed_run(*job), backlog.failures.get(job).map(encode)),
             BacklogPart::Node(name) => (keys::backlog(name), backlog.nodes.get(name).map(encode)),
         };
         match value {
@@ -45,6 +49,14 @@ pub fn backlog_from(records: &Records) -> Result<Backlog, ClusterRecordError> {
         backlog
             .nodes
             .insert(name.map_err(|_| ClusterRecordError::WrongKey(key.clone()))?, decode(key, text)?);
+    }
+    for (key, text) in with_prefix(records, keys::EFFECT_RUN) {
+        let run: EffectRun = decode(key, text)?;
+        backlog.effect_runs.insert(run.order, Arc::new(run));
+    }
+    for (key, text) in with_prefix(records, keys::FAILED_RUN) {
+        let run: FailedRun = decode(key, text)?;
+        backlog.failures.insert(run.job, run);
     }
     Ok(backlog)
 }

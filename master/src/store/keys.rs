@@ -43,12 +43,16 @@ pub const NEXT_JOB: &str = "next_job";
 pub const ALIVE: &str = "alive";
 /// Which set of the cluster's own hooks the nodes are to have.
 pub const HOOK_SET: &str = "hook_set";
+/// The hosts whose hook scripts the master candidates copy, with the names of those scripts.
+pub const HOOK_ORIGINS: &str = "hook_origins";
 /// The cluster's running time, by which history expires.
 pub const CALENDAR: &str = "calendar";
 /// The last attempt of each scheduled check.
 pub const CHECKS: &str = "checks";
 /// The result of the last scheduled verification.
 pub const VERIFICATION: &str = "verification";
+/// The findings of the last audit of all instances by the guards.
+pub const GUARD_AUDIT: &str = "guard_audit";
 /// Since when each removed instance has been known to have backups.
 pub const REMOVED_OWNERS: &str = "removed_owners";
 /// When each API token was last used, by the hash of its secret.
@@ -125,6 +129,19 @@ pub fn restart(name: &InstanceName) -> String {
 pub const MISSED_RUN: &str = "missed_run/";
 /// The prefix of the keys of the nodes' queues of such runs.
 pub const BACKLOG: &str = "backlog/";
+
+/// The prefix of the keys of the post runs of effects that have not ended.
+pub const EFFECT_RUN: &str = "effect_run/";
+/// The prefix of the keys of those that have failed.
+pub const FAILED_RUN: &str = "failed_run/";
+
+pub fn effect_run(order: u64) -> String {
+    format!("{EFFECT_RUN}{order:020}")
+}
+
+pub fn failed_run(job: u64) -> String {
+    format!("{FAILED_RUN}{job:020}")
+}
 
 pub fn missed_run(job: u64) -> String {
     format!("{MISSED_RUN}{job:020}")

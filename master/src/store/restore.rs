@@ -113,7 +113,10 @@ pub fn restore(
         puts.extend(read_only_remotes(&cluster));
         puts.push((keys::ACCESS_UNCONFIRMED.to_owned(), encode(&true)));
         // Any of them may have been ended since.
-        let deletes = with_prefix(&contents.records, keys::SESSION).map(|(key, _)| key.clone()).collect();
+        let sessions = with_prefix(&contents.records, keys::SESSION);
+        // A backup lacks the copies that this record names, and a guard without its copy would deny every job.
+        let origins = with_prefix(&contents.records, keys::HOOK_ORIGINS);
+        let deletes = sessions.chain(origins).map(|(key, _)| key.clone()).collect();
         amend(&copy, &Batch { puts, deletes, ..Batch::default() })?;
         let kept = set_aside(store, moment)?;
         publish(&copy, store)?;

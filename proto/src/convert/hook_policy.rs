@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use muster_core::{
     hooks::{DirectoryPolicy, ExitCodes, OnError, OnTimeout, OnUnreachable},
-    ops::{DirectoryChange, HookLimitsChange},
+    ops::{DirectoryChange, HookLimitsChange, ModeChange},
 };
 
 use super::hooks::HookWireError;
@@ -126,6 +126,16 @@ pub(super) fn table(
     wire.iter().map(|(directory, policy)| Ok((directory.clone(), policy.try_into()?))).collect()
 }
 
+pub(super) fn modes(wire: &[v1::HookMode]) -> Result<Vec<ModeChange>, HookWireError> {
+    let read = |v1::HookMode { script, mode }: &v1::HookMode| {
+        Ok(ModeChange {
+            script: script.clone(),
+            mode: mode.parse().map_err(|_| HookWireError::Mode(mode.clone()))?,
+        })
+    };
+    wire.iter().map(read).collect()
+}
+
 /// Names the fields that are set, of those that only a directory can have.
 pub(super) fn per_directory_fields(policy: &v1::HookPolicy) -> Vec<&'static str> {
     let fields = [
@@ -148,6 +158,9 @@ pub(super) fn limits_change(
     if !per_directory_fields(hooks).is_empty() {
         return Err(HookWireError::PerDirectory);
     }
+    if !hooks.modes.is_empty() {
+        return Err(HookWireError::Modes);
+    }
     let row = |row: &v1::HookPolicyRow| {
         let set = row.set.as_ref().map(DirectoryPolicy::try_from).transpose()?.unwrap_or_default();
         if row.set.as_ref().is_some_and(|wire| *wire != v1::HookPolicy::from(set.clone())) {
@@ -160,6 +173,7 @@ pub(super) fn limits_change(
         kill_ms: hooks.kill_ms,
         budget_ms: hooks.budget_ms,
         directories: rows.iter().map(row).collect::<Result<_, HookWireError>>()?,
+        modes: Vec::new(),
     })
 }
 

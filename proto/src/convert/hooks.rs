@@ -10,6 +10,10 @@ use crate::v1;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HookWireError {
+    #[error("invalid mode {0:?}: expected enforce, warn or approve=GROUP")]
+    Mode(String),
+    #[error("modes are changed through hook_modes")]
+    Modes,
     /// A field without which the message has no meaning.
     #[error("{0} is missing")]
     Missing(&'static str),
@@ -124,7 +128,8 @@ impl From<v1::Captured> for core::Captured {
 
 impl From<core::ScriptResult> for v1::ScriptResult {
     fn from(result: core::ScriptResult) -> Self {
-        let core::ScriptResult { name, outcome, duration_ms, stdout, stderr, notes, same_as } = result;
+        let core::ScriptResult { name, outcome, duration_ms, stdout, stderr, notes, same_as, origin } =
+            result;
         v1::ScriptResult {
             name,
             outcome: Some(outcome.into()),
@@ -133,6 +138,7 @@ impl From<core::ScriptResult> for v1::ScriptResult {
             stderr: Some(stderr.into()),
             notes,
             same_as: same_as.map(|node| node.to_string()),
+            origin: origin.map(|node| node.to_string()),
         }
     }
 }
@@ -149,6 +155,7 @@ impl TryFrom<v1::ScriptResult> for core::ScriptResult {
             stderr: wire.stderr.unwrap_or_default().into(),
             notes: wire.notes,
             same_as: wire.same_as.and_then(|node| muster_core::names::NodeName::parse(&node).ok()),
+            origin: wire.origin.and_then(|node| muster_core::names::NodeName::parse(&node).ok()),
         })
     }
 }
@@ -254,6 +261,11 @@ impl From<core::HookPolicy> for v1::HookPolicy {
             defer_interval_ms: None,
             defer_deadline_ms: None,
             redeliver: policy.redeliver.then_some(true),
+            modes: policy
+                .modes
+                .into_iter()
+                .map(|(script, mode)| v1::HookMode { script, mode: mode.into() })
+                .collect(),
         }
     }
 }
@@ -320,6 +332,12 @@ pub fn policy_changed(
         version: version.unwrap_or(base.version),
         defer: change.defer.unwrap_or(base.defer),
         redeliver: change.redeliver.unwrap_or(base.redeliver),
+        modes: match change.modes.is_empty() {
+            true => base.modes.clone(),
+            false => {
+                super::hook_policy::modes(&change.modes)?.into_iter().map(|it| (it.script, it.mode)).collect()
+            }
+        },
     })
 }
 
@@ -393,6 +411,7 @@ mod tests {
                     stderr: captured("err"),
                     notes: vec!["slow".to_owned()],
                     same_as: None,
+                    origin: None,
                 })
                 .to_vec(),
             skipped: reasons.map(|reason| core::Skipped { name: "a.b".to_owned(), reason }).to_vec(),
@@ -442,6 +461,7 @@ mod tests {
                 core::DirectoryPolicy { kill_ms: Some(1), ..core::DirectoryPolicy::default() },
             )]
             .into(),
+            modes: [("30-ask".to_owned(), core::ScriptMode::Warn)].into(),
             version: core::HooksVersion::V2,
             defer: Default::default(),
             redeliver: false,

@@ -10,13 +10,19 @@ use muster_core::{
     model::{CleanupId, Cluster},
     name_ranges::name_ranges,
     names::NodeName,
-    refusal::Cause,
+    refusal::{Cause, Reason},
     text::{hooks_line, on_node},
     uuids::with_names,
 };
 
-use super::parameters::parameters;
-use crate::v1;
+use super::{
+    effects::{Audience, effect_details},
+    parameters::parameters,
+};
+use crate::{
+    transport::{cause_info, denial_info, error_info},
+    v1,
+};
 
 impl From<Status> for v1::JobStatus {
     fn from(status: Status) -> Self {
@@ -67,7 +73,24 @@ impl From<&JobError> for v1::JobError {
             message: error.message.clone(),
             objections: error.objections.iter().map(Into::into).collect(),
             cause: error.cause.clone().map(Into::into),
+            info: Some(job_error_info(error)),
         }
+    }
+}
+
+/// A workflow has the objections or the cause of its first failed child, whatever its own kind.
+fn job_error_info(error: &JobError) -> v1::ErrorInfo {
+    if !error.objections.is_empty() {
+        return denial_info(&error.objections);
+    }
+    if let Some(cause) = &error.cause {
+        return cause_info(cause);
+    }
+    match error.kind {
+        ErrorKind::Refused => cause_info(&Reason::Other.into()),
+        ErrorKind::Denied => denial_info(&[]),
+        ErrorKind::Failed => error_info("JOB_FAILED", &[]),
+        ErrorKind::Interrupted => error_info("JOB_INTERRUPTED", &[]),
     }
 }
 
@@ -179,7 +202,10 @@ impl From<&FailedUndo> for v1::FailedUndo {
 /// What a waiting job waits for, in words.
 fn waiting_for(job: &Job, reason: Option<&WaitReason>) -> String {
     if let (Some(deferral), true, None) = (&job.deferral, job.is_deferred(), reason) {
-        return deferral.reason.clone();
+        return match job.awaited_approval() {
+            Some(approval) => format!("an approval by the group {}: {}", approval.groups(), deferral.reason),
+            None => deferral.reason.clone(),
+        };
     }
     if !matches!(job.phase, JobPhase::Waiting) && !job.is_deferred() {
         return String::new();
@@ -319,17 +345,25 @@ pub fn job_brief(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluste
         doing: doing(job, reason, cluster),
         blocked: blocked_call(job, cluster),
         deferral: job.deferral.as_deref().map(Into::into),
+        approval: super::approval::brief(job),
         ..job_finished(&job.brief())
     }
 }
 
-/// A job with everything that is known of it; the arguments are those of [`job_brief`].
-pub fn job_whole(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluster>) -> v1::Job {
+/// A job with everything that is known of it. `audience` limits its effects; the other arguments are those of [`job_brief`].
+pub fn job_whole(
+    job: &Job,
+    reason: Option<&WaitReason>,
+    cluster: Option<&Cluster>,
+    audience: &Audience,
+) -> v1::Job {
     let names = |nodes: &[NodeName]| nodes.iter().map(ToString::to_string).collect();
     let prepared = job.prepared();
     let env = prepared.map(|prepared| {
         prepared.env.iter().map(|(name, value)| (format!("GANETI_{name}"), value.to_owned())).collect()
     });
+    let file = prepared.and_then(|prepared| prepared.operation_file.as_deref());
+    let details = file.map(|file| effect_details(file, audience)).unwrap_or_default();
     v1::Job {
         pre: job.pre.iter().map(Into::into).collect(),
         post: job.post.iter().map(Into::into).collect(),
@@ -342,6 +376,9 @@ pub fn job_whole(job: &Job, reason: Option<&WaitReason>, cluster: Option<&Cluste
         operation: Some(job.submission.op.redacted().into()),
         parameters: parameters(&job.submission.op.redacted()),
         effects: prepared.map(|prepared| prepared.effects.lines.clone()).unwrap_or_default(),
+        approval: super::approval::whole(job),
+        effect_details: details.list,
+        effects_omitted: details.omitted,
         ..job_brief(job, reason, cluster)
     }
 }
@@ -396,6 +433,7 @@ mod tests {
                     stderr: Captured::default(),
                     notes: Vec::new(),
                     same_as: None,
+                    origin: None,
                 };
                 NodeAnswer::Answered(HookResult { scripts: vec![script], ..HookResult::default() })
             } else {
@@ -419,10 +457,14 @@ mod tests {
     #[test]
     fn a_denied_job_names_node_script_code_and_output() {
         let engine = denied();
-        let job = job_whole(engine.job(1).unwrap(), None, None);
+        let job = job_whole(engine.job(1).unwrap(), None, None, &Audience::Reader);
+        let texts = Vec::from_iter(job.effect_details.iter().map(|effect| effect.text.clone()));
+        assert_eq!(texts, job.effects);
         assert_eq!((job.status(), job.phase.as_str()), (v1::JobStatus::Error, "done"));
         let error = job.error.unwrap();
         assert_eq!(error.kind(), v1::ErrorKind::Denied);
+        let info = error.info.clone().unwrap();
+        assert_eq!((info.reason.as_str(), info.metadata["output"].as_str()), ("DENIED_BY_HOOK", "not today"));
         let script = error.objections[0].script.clone().unwrap();
         assert_eq!((error.objections[0].node.as_str(), script.name.as_str()), ("node1", "10-no"));
         assert_eq!(script.stdout.unwrap().head, b"not today\n");

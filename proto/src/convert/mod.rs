@@ -1,10 +1,12 @@
 //! Conversions between protobuf messages and core types.
 
 pub mod access;
+pub mod approval;
 pub mod backup;
 pub mod backup_files;
 pub mod calls;
 mod cloud_init;
+pub mod effects;
 pub mod fields;
 pub mod firewall;
 mod ganeti;
@@ -12,6 +14,7 @@ pub mod group;
 mod guest;
 pub mod health;
 pub mod hook_cases;
+pub mod hook_copies;
 mod hook_policy;
 pub mod hook_runs;
 pub mod hooks;

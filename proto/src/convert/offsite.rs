@@ -42,7 +42,7 @@ variants! {
     Upload { directory, name, label, verifies, batch as batch }
     SaveConfiguration { label }
     Check { reads_data, uploads as list, accepts_loss }
-    Prune { cluster, retention, forget, now_ms, claim, uploads as list }
+    Prune { cluster, retention, forget, only as ids, now_ms, claim, uploads as list }
 }
 
 /// A list of messages with an item for each instance or backup. Only the size of a message bounds it.
@@ -58,6 +58,21 @@ pub(super) mod list {
 
     pub(in crate::convert) fn write<W, T: Field<Wire = Option<W>>>(items: Vec<T>) -> Vec<W> {
         items.into_iter().filter_map(Field::write).collect()
+    }
+}
+
+/// A list of IDs that differs from no list even when it is empty.
+mod ids {
+    use uuid::Uuid;
+
+    use super::{Field, WireError, v1::remote_task::BackupIds};
+
+    pub(super) fn read(field: &'static str, wire: Option<BackupIds>) -> Result<Option<Vec<Uuid>>, WireError> {
+        wire.map(|it| it.ids.into_iter().map(|id| Field::read(field, id)).collect()).transpose()
+    }
+
+    pub(super) fn write(ids: Option<Vec<Uuid>>) -> Option<BackupIds> {
+        ids.map(|ids| BackupIds { ids: ids.iter().map(Uuid::to_string).collect() })
     }
 }
 

@@ -48,13 +48,20 @@ pub struct Submit {
     pub purges: bool,
 }
 
+/// Reads the reason of a request that hooks will see.
+///
+/// # Errors
+/// If it is too long, or no environment can hold it.
+pub fn reason(text: String) -> Result<String, WireError> {
+    fields::text("reason", text, REASON_BYTES_MAX, "expected at most 1024 bytes without NUL")
+}
+
 /// Reads a submission; `local` is the node whose master daemon reads it.
 ///
 /// # Errors
 /// Names the field, its value and what would be right.
 pub fn submit(wire: v1::SubmitRequest, local: &NodeName) -> Result<Submit, WireError> {
     let operation = wire.operation.ok_or(WireError::Missing { field: "operation" })?;
-    let reason_right = "expected at most 1024 bytes without NUL";
     let request_right = "expected at most 128 bytes without NUL";
     let op = operation_from_wire(operation, local)?;
     // A real job would overwrite the disks of a running guest.
@@ -72,7 +79,7 @@ pub fn submit(wire: v1::SubmitRequest, local: &NodeName) -> Result<Submit, WireE
     Ok(Submit {
         precondition,
         op,
-        reason: fields::text("reason", wire.reason, REASON_BYTES_MAX, reason_right)?,
+        reason: reason(wire.reason)?,
         dry_run: wire.dry_run,
         request_id: fields::text("request_id", wire.request_id, REQUEST_ID_BYTES_MAX, request_right)?,
         depends: depends(wire.depends)?,
@@ -232,7 +239,6 @@ operations! {
     RemoteAdd { name, create, settings }
     RemoteCheck { name, read_data, accept_loss }
     RemoteModify { name, settings }
-    RemotePrune { name, forget }
     RemoteRemove { name }
     RemoteSave { name }
     ScheduleAdd { name, settings }
@@ -260,7 +266,7 @@ operations! {
         InstanceMove, InstanceMultiAlloc, InstanceStart, NetworkConnect, NetworkModify, OsModify, SnapshotRollback,
         BackupExport, GanetiClusterImport, GanetiFinish, GanetiGiveBack, GanetiInstanceImport, ClusterReconcile,
         InstanceApply, InstanceRestore, NetworkApply, SiteRestore, BackupUpload, InstanceWhileStopped, SecurityGroupApply,
-        BackupDrill, BackupPromote, StandbyUpdate, TrashRestore, TrashRevert
+        BackupDrill, BackupPromote, StandbyUpdate, TrashRestore, TrashRevert, RemotePrune
 }
 
 #[cfg(test)]

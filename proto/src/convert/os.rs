@@ -75,7 +75,9 @@ impl Field for ImageContent {
 }
 
 impl From<OsImage> for v1::OsImage {
-    fn from(OsImage { uuid, name, content, created_ms, source_sha256, project: _ }: OsImage) -> Self {
+    fn from(
+        OsImage { uuid, name, content, created_ms, source_sha256, project: _, captured_from: _ }: OsImage,
+    ) -> Self {
         v1::OsImage {
             uuid: uuid.write(),
             name: name.write(),
@@ -100,6 +102,7 @@ impl TryFrom<v1::OsImage> for OsImage {
             created_ms,
             source_sha256: Field::read("image.source_sha256", source_sha256)?,
             project: None,
+            captured_from: None,
         })
     }
 }

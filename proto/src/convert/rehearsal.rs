@@ -27,9 +27,12 @@ impl From<Report> for v1::RehearseReport {
             Report::Summary(summary) => Wire::Summary(summary.into()),
             Report::Remark(remark) => Wire::Remark(remark.into()),
             Report::Checks(progress) => Wire::Checks(progress.into()),
-            Report::Answer { job, script, is_blind } => {
-                Wire::Answer(v1::RehearsalAnswer { job_id: job, script: Some((*script).into()), is_blind })
-            }
+            Report::Answer { job, script, is_blind, obstacle } => Wire::Answer(v1::RehearsalAnswer {
+                job_id: job,
+                script: Some((*script).into()),
+                is_blind,
+                obstacle,
+            }),
         };
         v1::RehearseReport { report: Some(report) }
     }
@@ -74,8 +77,8 @@ pub fn report_from_wire(wire: Wire) -> Option<Report> {
             let v1::RehearsalChecks { stage: _, scripts_done, scripts, jobs, runs } = checks;
             Report::Checks(CheckProgress { stage, scripts_done, scripts, jobs, runs })
         }
-        Wire::Answer(v1::RehearsalAnswer { job_id, script, is_blind }) => {
-            Report::Answer { job: job_id, script: Box::new(script?.try_into().ok()?), is_blind }
+        Wire::Answer(v1::RehearsalAnswer { job_id, script, is_blind, obstacle }) => {
+            Report::Answer { job: job_id, script: Box::new(script?.try_into().ok()?), is_blind, obstacle }
         }
         Wire::Done(_) => return None,
     })

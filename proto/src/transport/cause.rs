@@ -3,7 +3,7 @@
 use muster_core::refusal::{Cause, ObjectName, Reason, Refusal};
 use tonic::{Code, Status, metadata::MetadataValue};
 
-const REASON: &str = "muster-reason";
+pub(super) const REASON: &str = "muster-reason";
 const OBJECT_KIND: &str = "muster-object-kind";
 const OBJECT_NAME: &str = "muster-object-name";
 
@@ -56,15 +56,6 @@ pub fn refusal_of(status: &Status) -> Refusal {
         object: object.map(|(kind, name)| ObjectName { kind: kind.to_owned(), name: name.to_owned() }),
     };
     Refusal { message: status.message().to_owned(), cause }
-}
-
-/// Gives a response that refuses a call the reason of its code, unless it has one.
-pub fn with_reason<B>(mut response: http::Response<B>) -> http::Response<B> {
-    if let Some(status) = Status::from_header_map(response.headers()).filter(|it| it.code() != Code::Ok) {
-        let reason = refusal_of(&status).cause.reason.as_str();
-        response.headers_mut().insert(REASON, http::HeaderValue::from_static(reason));
-    }
-    response
 }
 
 #[cfg(test)]

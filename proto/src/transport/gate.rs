@@ -3,14 +3,17 @@
 //! connections.
 //!
 //! The master authorizes its clients itself, because their rights depend on tokens and grants in its store.
+//!
+//! On a master daemon's port, the health watch needs no credential. gRPC's load balancers open that stream themselves, with
+//! none of a call's metadata. It tells only whether this host is the master, which the answer to an enrolment does too.
 use std::{
-    future::{Ready, ready},
+    future::ready,
     net::{IpAddr, SocketAddr},
     sync::Arc,
     task::{Context, Poll},
 };
 
-use futures::future::{BoxFuture, Either};
+use futures::future::BoxFuture;
 use http::{HeaderMap, header::AUTHORIZATION};
 use muster_host::{Level, log_refusal};
 use time::OffsetDateTime;
@@ -18,11 +21,12 @@ use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 
 use super::{
+    error_info::with_error_info,
     forwarded::FORWARDED,
     identity::{Fingerprint, Identity, IdentityKind},
     io::Connection,
     pki::{PkiError, Validity},
-    roles::{EPOCH_SEEN, Role, is_for_clients, purpose, roles_for},
+    roles::{EPOCH_SEEN, HEALTH_WATCH, Role, is_for_clients, is_standard, purpose, roles_for},
     unix_socket::ProcessDetails,
     unsupported::{hold_to_level, unknown},
     usage::{self, answer},
@@ -144,7 +148,8 @@ pub enum Peer {
         /// The connection.
         connection: Connection,
     },
-    /// A caller without a certificate, as a host that enrols is.
+    /// A caller without a certificate, such as a host that enrols or the holder of a token. Also any client that watches a
+    /// master daemon's health.
     TlsAnonymous {
         /// Where the connection comes from.
         address: SocketAddr,
@@ -257,10 +262,7 @@ where
 {
     type Response = S::Response;
     type Error = S::Error;
-    type Future = Either<
-        Ready<Result<S::Response, S::Error>>,
-        Either<S::Future, BoxFuture<'static, Result<S::Response, S::Error>>>,
-    >;
+    type Future = BoxFuture<'static, Result<S::Response, S::Error>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.inner.poll_ready(context)
@@ -274,25 +276,8 @@ where
             let peer = check(caller, request.uri().path(), request.headers(), &*self.admission)?;
             Ok((peer, call))
         });
-        match checked {
-            Ok((peer, call)) => {
-                request.extensions_mut().insert(peer);
-                if !(self.admission.leaves_clients_to_routes() && is_for_clients(request.uri().path())) {
-                    // The handler gets the refusal in place of the message, and answers with it.
-                    (request, _) = hold_to_level(request, Level::CURRENT, unknown);
-                }
-                Either::Right(match call {
-                    None => Either::Left(self.inner.call(request)),
-                    Some(call) => {
-                        let call = Arc::new(call);
-                        let answered = self.inner.call(usage::request(request, call.clone()));
-                        Either::Right(Box::pin(async {
-                            let answered = call.in_turn(answered).await?;
-                            Ok(answer(answered, call).await)
-                        }))
-                    }
-                })
-            }
+        let (peer, call) = match checked {
+            Ok(passed) => passed,
             Err(status) => {
                 let caller = request.extensions().get::<(Caller, Connection)>().map(|(caller, _)| caller);
                 log_refusal(|| {
@@ -303,9 +288,30 @@ where
                         "request refused"
                     )
                 });
-                Either::Left(ready(Ok(super::cause::with_reason(status.into_http()))))
+                return Box::pin(ready(Ok(with_error_info(status.into_http()))));
             }
+        };
+        request.extensions_mut().insert(peer);
+        let serves_clients = self.admission.leaves_clients_to_routes();
+        if !(serves_clients && is_for_clients(request.uri().path())) {
+            // The handler gets the refusal in place of the message, and answers with it.
+            (request, _) = hold_to_level(request, Level::CURRENT, unknown);
         }
+        let call = call.map(Arc::new);
+        if let Some(call) = &call {
+            request = usage::request(request, call.clone());
+        }
+        let answered = self.inner.call(request);
+        Box::pin(async move {
+            let response = match call {
+                None => answered.await?,
+                Some(call) => {
+                    let response = call.in_turn(answered).await?;
+                    answer(response, call).await
+                }
+            };
+            Ok(if serves_clients { with_error_info(response) } else { response })
+        })
     }
 }
 
@@ -317,6 +323,13 @@ fn check(
 ) -> Result<Peer, Status> {
     let needed =
         roles_for(path).ok_or_else(|| Status::unimplemented(format!("there is no method {path}")))?;
+    // Not even a client's certificate counts, because a standby cannot check it.
+    if path == HEALTH_WATCH
+        && admission.leaves_clients_to_routes()
+        && let Some(address) = remote_client(caller)
+    {
+        return Ok(Peer::TlsAnonymous { address });
+    }
     let peer = admitted(caller, connection, admission)?;
     let role = peer.role();
     let is_client = match peer {
@@ -325,7 +338,9 @@ fn check(
         Peer::Tls { role: Role::Master, .. } => headers.contains_key(FORWARDED),
         Peer::Tls { .. } => role.of_client().is_some(),
     };
-    if is_client && admission.leaves_clients_to_routes() && is_for_clients(path) {
+    // Only the master knows the tokens.
+    let is_for_tokens = is_standard(path) && matches!(peer, Peer::TlsAnonymous { .. });
+    if is_client && admission.leaves_clients_to_routes() && (is_for_clients(path) || is_for_tokens) {
         return Ok(peer);
     }
     if let Peer::Unix { uid, role: Role::None, .. } = peer {
@@ -352,6 +367,17 @@ fn check(
             Status::permission_denied(format!("{needs}; user {uid} of this host has {role}"))
         }
     })
+}
+
+/// Returns the address of a caller on the network who does not claim to be a daemon.
+fn remote_client(caller: &Caller) -> Option<SocketAddr> {
+    match caller {
+        Caller::Certificate { certificate, address } => {
+            matches!(certificate.identity.kind, IdentityKind::Client { .. }).then_some(*address)
+        }
+        Caller::Anonymous { address } => Some(*address),
+        Caller::Unix { .. } => None,
+    }
 }
 
 fn admitted(caller: &Caller, connection: &Connection, admission: &dyn Admission) -> Result<Peer, Status> {

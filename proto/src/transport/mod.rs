@@ -8,6 +8,7 @@
 //!   and checks the table of [`METHODS`]. [`Connections`] closes old connections and those of a revoked certificate. Each
 //!   caller's resources are limited: `slots`, `handshake_pace`, `usage`, `threads`, [`ListItems`].
 //! - [`hold_to_level`]: refuses a request with a part that its receiver would ignore.
+//! - [`cause_info`], [`denied_by_hooks`]: the standard details that the gate adds to every error for a client.
 //! - [`connect_tls`], [`connect_unix`], [`ping`], [`describe`]: clients. [`not_the_master`] is the response of a non-master.
 //!
 //! Nothing here decides which certificates are accepted: the caller supplies that through [`Admission`] and [`Pins`].
@@ -17,6 +18,7 @@ mod connect;
 mod data;
 mod data_channel;
 mod describe;
+mod error_info;
 mod expect;
 mod first_byte;
 mod forwarded;
@@ -49,7 +51,7 @@ mod usage;
 mod tests;
 
 pub use self::{
-    cause::{refusal_of, refusal_status, unmet, with_cause, with_reason},
+    cause::{refusal_of, refusal_status, unmet, with_cause},
     connect::{
         CONNECT_LIMIT, DialCause, DialError, PING_INTERVAL, PING_LIMIT, PROBE_LIMIT, PingError, Stage,
         channel_tls, channel_tls_watched, channel_unix, connect_tls, connect_unix, ping,
@@ -57,6 +59,7 @@ pub use self::{
     data::check_data_certificate,
     data_channel::{DataChannel, DataPeer},
     describe::{describe, dial_error, unanswered},
+    error_info::{cause_info, denial_info, denied_by_hooks, error_info, hook_denial},
     expect::{ClientTls, ExpectedPeer, Pins},
     first_byte::FirstByte,
     forwarded::{CLIENT_ADDRESS, FORWARDED, Forwarded, WITH_TOKEN},
@@ -77,13 +80,14 @@ pub use self::{
     },
     protocols::{PROTOCOLS, check_protocols, incompatible, is_incompatible, protocols_from},
     roles::{
-        ClientRole, ClientRoleError, EPOCH_SEEN, METHODS, Role, Roles, is_for_clients, purpose, roles_for,
+        ClientRole, ClientRoleError, EPOCH_SEEN, HEALTH_WATCH, METHODS, Role, Roles, is_for_clients,
+        is_standard, purpose, roles_for,
     },
     serve::{
         ANONYMOUS_MAX, DRAIN_LIMIT, HANDSHAKE_LIMIT, HANDSHAKES_MAX, SERVER_PING_INTERVAL, SERVER_PING_LIMIT,
         STREAMS_MAX, ServeError, serve_tls, serve_unix, serve_unix_among,
     },
-    services::common_services,
+    services::{common_services, master_common_services},
     single_use_channel::{
         Keepalive, NODE_PING_INTERVAL, NODE_PING_LIMIT, NODE_RECONNECT_LIMIT, connect_tls_once,
         connect_unix_once,

@@ -8,6 +8,10 @@ use tonic::{Status, metadata::MetadataValue};
 /// Names the master; empty where there is none at present.
 const MASTER: &str = "muster-master";
 
+/// Metadata of [`redirect`]: the master's node, and its `HOST:PORT`.
+pub(super) const MASTER_NODE: &str = "muster-master-node";
+pub(super) const MASTER_ADDRESS: &str = "muster-master-address";
+
 /// Metadata of [`no_cluster`]: the daemon's release.
 const RELEASE: &str = "muster-release";
 
@@ -22,7 +26,7 @@ pub fn not_the_master(master: &str) -> Status {
 /// As [`not_the_master`], with the master's node and `HOST:PORT` as separate metadata.
 pub fn redirect(node: &str, address: &str) -> Status {
     let mut status = not_the_master(&format!("{node} ({address})"));
-    for (key, value) in [("muster-master-node", node), ("muster-master-address", address)] {
+    for (key, value) in [(MASTER_NODE, node), (MASTER_ADDRESS, address)] {
         if let Ok(value) = value.parse() {
             status.metadata_mut().insert(key, value);
         }

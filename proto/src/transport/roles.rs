@@ -2,7 +2,12 @@
 //!
 //! A new method needs a row in [`METHODS`], or it cannot be called. A test compares the table with the compiled
 //! descriptors, and reports each method without a row and each row without a method.
-use std::{collections::HashMap, fmt, str::FromStr, sync::LazyLock};
+use std::{
+    collections::{BTreeSet, HashMap},
+    fmt,
+    str::FromStr,
+    sync::LazyLock,
+};
 
 use muster_core::{access::Need, certificates};
 use serde::{Deserialize, Serialize};
@@ -179,6 +184,9 @@ impl fmt::Display for Roles {
     }
 }
 
+/// The stream by which a client's load balancer learns which master candidate serves it.
+pub const HEALTH_WATCH: &str = "/grpc.health.v1.Health/Watch";
+
 const TEAM_READER: Roles = Roles::READER.or(Roles::IN_PROJECTS);
 const TEAM_OPERATOR: Roles = Roles::OPERATOR.or(Roles::IN_PROJECTS);
 const PROBE: Roles = Roles::READER.or(Roles::NODE).or(Roles::MASTER);
@@ -186,9 +194,9 @@ const REFLECTION: Roles = Roles::READER.or(Roles::MASTER);
 
 /// Every method of every service, and who may call it.
 pub const METHODS: &[(&str, Roles)] = &[
-    // Every daemon.
+    // Every daemon. A master daemon's port also serves these to tokens, and the watch to anyone: see `gate`.
     ("/grpc.health.v1.Health/Check", PROBE),
-    ("/grpc.health.v1.Health/Watch", PROBE),
+    (HEALTH_WATCH, PROBE),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
     // Master daemon, for hosts that are to become nodes.
@@ -206,6 +214,7 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.JobService/FollowJob", TEAM_READER),
     ("/muster.v1.JobService/CancelJob", TEAM_OPERATOR),
     ("/muster.v1.JobService/RetryJob", TEAM_OPERATOR),
+    ("/muster.v1.JobService/DecideJob", TEAM_OPERATOR),
     ("/muster.v1.JobService/ArchiveJobs", Roles::OPERATOR),
     ("/muster.v1.JobService/GetQueue", Roles::READER),
     ("/muster.v1.JobService/SetQueue", Roles::ADMIN),
@@ -259,11 +268,16 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.OvfService/PlanOvfImport", Roles::ADMIN),
     ("/muster.v1.HookSetService/SyncHookSet", Roles::ADMIN),
     ("/muster.v1.HookSetService/DiffHookSets", Roles::READER),
+    ("/muster.v1.HookSetService/ForgetHookCopies", Roles::ADMIN),
     ("/muster.v1.HookRunsService/RunAgain", Roles::ADMIN),
     ("/muster.v1.HookRunsService/ListHookRuns", Roles::READER),
+    ("/muster.v1.HookRunsService/ListPostRuns", Roles::READER),
+    ("/muster.v1.HookRunsService/DismissPostRuns", Roles::ADMIN),
     ("/muster.v1.HookRunsService/ListHookCases", Roles::ADMIN),
     ("/muster.v1.HookRunsService/RehearseLoss", Roles::ADMIN),
     ("/muster.v1.HookRunsService/Rehearse", Roles::ADMIN),
+    ("/muster.v1.PresentStateService/AuditGuards", Roles::ADMIN),
+    ("/muster.v1.PresentStateService/ReplayPresentState", Roles::ADMIN),
     ("/muster.v1.AccessService/GetCaller", Roles::CLIENT),
     ("/muster.v1.AccessService/ListProjects", Roles::CLIENT),
     ("/muster.v1.AccessService/ListAccess", Roles::CLIENT),
@@ -308,6 +322,13 @@ pub const METHODS: &[(&str, Roles)] = &[
     ("/muster.v1.HookService/SyncHooks", Roles::MASTER),
     ("/muster.v1.HookService/CheckHookSet", Roles::MASTER),
     ("/muster.v1.HookService/RehearseHooks", Roles::MASTER),
+    ("/muster.v1.NodeHookCopyService/ReadHookOrigin", Roles::MASTER),
+    ("/muster.v1.NodeHookCopyService/SetHookOrigins", Roles::MASTER),
+    ("/muster.v1.NodeHookCopyService/GetHookCopy", Roles::MASTER),
+    ("/muster.v1.NodeHookCopyService/PutHookCopy", Roles::MASTER),
+    ("/muster.v1.NodeHookCopyService/GetHookCopyFile", Roles::MASTER),
+    ("/muster.v1.NodeHookCopyService/PutHookCopyFile", Roles::MASTER),
+    ("/muster.v1.NodeHookCopyService/CheckHookCopies", Roles::MASTER),
     ("/muster.v1.NodeService/Execute", Roles::MASTER),
     ("/muster.v1.NodeService/ReadImage", Roles::MASTER),
     ("/muster.v1.NodeService/WriteImage", Roles::MASTER),
@@ -358,6 +379,17 @@ pub fn is_for_clients(path: &str) -> bool {
     is_of_leader && roles_for(path).is_some_and(|it| it.contains(Role::Admin) && !it.contains(Role::None))
 }
 
+/// Whether a method is one of gRPC's own: health or reflection.
+pub fn is_standard(path: &str) -> bool {
+    path.starts_with("/grpc.")
+}
+
+/// Lists the services of a master daemon. Those of node daemons have no method for an admin.
+pub(super) fn master_service_names() -> BTreeSet<&'static str> {
+    let paths = METHODS.iter().filter(|(_, roles)| roles.contains(Role::Admin)).map(|(path, _)| *path);
+    paths.filter_map(|path| path.split('/').nth(1)).collect()
+}
+
 /// Describes a method, for refusals.
 pub fn purpose(path: &str) -> Option<&'static str> {
     Some(match path.strip_prefix("/muster.v1.")? {
@@ -369,6 +401,8 @@ pub fn purpose(path: &str) -> Option<&'static str> {
         "DesiredStateService/PlanChange" => "planning a change",
         "JobService/CancelJob" => "canceling a job",
         "JobService/RetryJob" => "retrying a job",
+        "JobService/DecideJob" => "approving or rejecting a job",
+        "HookRunsService/DismissPostRuns" => "dismissing failed post hooks",
         "JobService/ArchiveJobs" => "archiving jobs",
         "JobFilterService/PutJobFilter" | "JobFilterService/DeleteJobFilter" => "changing the job filters",
         "JobService/SetQueue" => "changing the job queue",
@@ -385,10 +419,13 @@ pub fn purpose(path: &str) -> Option<&'static str> {
         "OvfService/PlanOvfImport" => "importing an OVF package",
         "MasterService/TakeOver" => "making another host the master",
         "HookSetService/SyncHookSet" => "syncing the hook set",
+        "HookSetService/ForgetHookCopies" => "ending copies of hook scripts",
         "HookRunsService/RunAgain" => "rerunning hooks",
         "HookRunsService/RehearseLoss" => "rehearsing the loss of a node",
         "HookRunsService/ListHookCases" => "listing recorded hook environments",
         "HookRunsService/Rehearse" => "rehearsing hooks on nodes",
+        "PresentStateService/AuditGuards" => "auditing instances",
+        "PresentStateService/ReplayPresentState" => "replaying the present state to a script",
         "AccessService/CheckOidc" => "testing single sign-on",
         "AccessService/EndSessions" => "ending a user's sessions",
         "AccessService/SearchAudit" => "reading the audit trail",
@@ -409,6 +446,7 @@ pub fn purpose(path: &str) -> Option<&'static str> {
         "QueryService/Explain"
         | "QueryService/ListNodeHooks"
         | "HookSetService/DiffHookSets"
+        | "HookRunsService/ListPostRuns"
         | "HookRunsService/ListHookRuns" => "looking at hooks",
         "JobService/GetQueue" => "looking at the job queue",
         "JobFilterService/ListJobFilters" => "listing job filters",
@@ -423,8 +461,6 @@ pub fn purpose(path: &str) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use prost::Message;
     use prost_types::FileDescriptorSet;
 
@@ -463,6 +499,18 @@ mod tests {
         for (path, roles) in METHODS {
             assert_eq!(roles.contains(Role::None), path.contains("EnrolmentService"), "{path}");
         }
+    }
+
+    #[test]
+    fn the_master_lists_its_own_services_and_none_of_a_node() {
+        let names = master_service_names();
+        for own in ["grpc.health.v1.Health", "muster.v1.JobService", "muster.v1.MasterService"] {
+            assert!(names.contains(own), "{own}");
+        }
+        assert!(
+            names.iter().all(|name| !name.contains(".Node") && !name.ends_with(".AgentService")),
+            "{names:?}"
+        );
     }
 
     #[test]

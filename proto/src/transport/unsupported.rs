@@ -16,7 +16,7 @@ use prost::Message;
 use tonic::{Code, Status, body::Body, codegen::Bytes};
 
 use super::{
-    cause::{unmet, with_reason},
+    cause::unmet,
     protocols::incompatible,
     scanner::{Found, Scanner},
     schema::{Content, Method, SCHEMA, Schema},
@@ -158,7 +158,7 @@ impl Verdict {
     /// Replaces the outcome of a refused call by the refusal. A call that passes its request on sees only a broken stream.
     pub fn apply<E>(&self, outcome: Result<http::Response<Body>, E>) -> Result<http::Response<Body>, E> {
         match self.0.get() {
-            Some(refusal) => Ok(with_reason(refusal.clone().into_http())),
+            Some(refusal) => Ok(refusal.clone().into_http()),
             None => outcome,
         }
     }

@@ -26,7 +26,7 @@ use muster_core::{
 };
 use muster_host::{
     error_chain,
-    hook_scan::{ScanError, limits_of},
+    hook_scan::{ScanError, ScriptCopy, limits_of},
 };
 use serde::{Deserialize, Serialize};
 
@@ -56,6 +56,8 @@ pub struct HookDirs {
     pub own: PathBuf,
     /// The cluster's set, which is merged in.
     pub set: Option<PathBuf>,
+    /// The copies of former masters' scripts, which are merged in too.
+    pub copies: Vec<ScriptCopy>,
 }
 
 /// A case on one of its nodes.
@@ -80,7 +82,7 @@ pub struct Trial {
     pub hooks: HookDirs,
     /// Those that are in use, where others are tried and this machine has them.
     pub in_use: Option<HookDirs>,
-    /// Only this script, as `DIRECTORY/NAME`.
+    /// Only this script, as `DIRECTORY/NAME`, or as `NAME` for every directory.
     pub only: Option<String>,
     /// The newest first.
     pub cases: Vec<NodeCase>,
@@ -91,6 +93,8 @@ pub struct Trial {
     pub ignored: Vec<PathBuf>,
     /// Reports what each script answers, and compares nothing.
     pub answers_only: bool,
+    /// With `answers_only`, the scripts that have timed out too often in earlier trials, as `DIRECTORY/NAME`.
+    pub given_up: Vec<String>,
 }
 
 /// The reason why scripts could not be tried, in a form that can cross processes.

@@ -9,7 +9,7 @@ use std::{
 
 use muster_host::{
     digest_of,
-    hook_scan::{Decision, ScanError, scan_both},
+    hook_scan::{Decision, ScanError, Script, scan_with_copies},
 };
 
 use super::{HookDirs, Trial, TrialError};
@@ -38,15 +38,12 @@ impl HookDirs {
     /// The scripts of a directory in their order, each with its file.
     pub(super) fn scripts(&self, directory: &str) -> Result<Vec<(String, PathBuf)>, ScanError> {
         let (own, set) = (self.own.join(directory), self.set.as_ref().map(|set| set.join(directory)));
-        let Decision { scripts, .. } = scan_both(&own, set.as_deref())?;
-        let path = |name: &str, from_cluster| {
-            let dir = set.as_ref().filter(|_| from_cluster).unwrap_or(&own);
-            dir.join(name)
+        let Decision { scripts, .. } = scan_with_copies(&own, set.as_deref(), &self.copies)?;
+        let path = |script: &Script| match &script.copy {
+            Some(copy) => copy.path(),
+            None => set.as_ref().filter(|_| script.from_cluster).unwrap_or(&own).join(&script.name),
         };
-        Ok(scripts
-            .into_iter()
-            .map(|script| (script.name.clone(), path(&script.name, script.from_cluster)))
-            .collect())
+        Ok(scripts.iter().map(|script| (script.name.clone(), path(script))).collect())
     }
 
     /// What the scripts of the cluster's set share: path, digest and mode.
@@ -103,7 +100,7 @@ pub(super) fn tried(trial: &Trial) -> Result<Vec<TriedScript>, TrialError> {
         tried.extend(gone);
     }
     if let Some(only) = &trial.only {
-        tried.retain(|script| script.name() == *only);
+        tried.retain(|script| script.name() == *only || script.script == *only);
         if tried.is_empty() {
             return Err(TrialError::NoScript(only.clone()));
         }

@@ -184,6 +184,24 @@ pub(super) const OTHERS: &[(c_long, OtherCall)] = &[
     (libc::SYS_settimeofday, OtherCall::SetClock),
 ];
 
+/// Calls whose effect outlasts the script, and which are not counted as writes. No other script may share their sandbox.
+pub(super) const LASTING: &[c_long] = &[
+    libc::SYS_fchmod,
+    libc::SYS_fchown,
+    libc::SYS_fsetxattr,
+    libc::SYS_shmget,
+    libc::SYS_semget,
+    libc::SYS_msgget,
+    libc::SYS_mq_open,
+    libc::SYS_add_key,
+    libc::SYS_setdomainname,
+    libc::SYS_mount,
+    libc::SYS_umount2,
+    libc::SYS_move_mount,
+    libc::SYS_mount_setattr,
+    libc::SYS_pivot_root,
+];
+
 /// Calls that are watched with some arguments only: the filter knows which.
 pub(super) const WITH_SOME_ARGUMENTS: &[(c_long, OtherCall)] = &[
     (libc::SYS_fcntl, OtherCall::Lock),

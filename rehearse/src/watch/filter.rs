@@ -2,7 +2,7 @@
 
 use libc::{c_int, c_long, c_uint, sock_filter};
 
-use super::calls::{OTHERS, named};
+use super::calls::{LASTING, OTHERS, named};
 
 /// Given with calls that were made in another way than this program makes them.
 pub(super) const FOREIGN: u32 = 1;
@@ -66,7 +66,8 @@ pub(super) fn filter() -> Vec<sock_filter> {
     // Files that are opened by way of a queue would not be seen; programs do without it.
     program.extend(when(number(libc::SYS_io_uring_setup), vec![refuse(libc::ENOSYS)]));
     program.extend(when(number(libc::SYS_reboot), vec![refuse(libc::EPERM)]));
-    for call in named().map(|call| call.number).chain(OTHERS.iter().map(|(call, _)| *call)) {
+    let others = OTHERS.iter().map(|(call, _)| *call).chain(LASTING.iter().copied());
+    for call in named().map(|call| call.number).chain(others) {
         program.extend(when(number(call), vec![stop()]));
     }
     let mut locks = vec![load_argument(1)];

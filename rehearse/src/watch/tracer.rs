@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     access::{AccessLog, Lookup},
-    calls::{Call, LastLink, Name, OTHERS, OtherCall, Purpose, WITH_SOME_ARGUMENTS, named},
+    calls::{Call, LASTING, LastLink, Name, OTHERS, OtherCall, Purpose, WITH_SOME_ARGUMENTS, named},
     filter::FOREIGN,
     outside::{Address, address, socket},
     process::{number_at, opened_path, path_at, working_directory},
@@ -53,6 +53,8 @@ pub(crate) struct WatchReport {
     pub(crate) asked: AccessLog,
     /// See [`muster_core::rehearse::Run::writes`].
     pub(crate) writes: u32,
+    /// Whether all its processes have ended, and it has made no call that could change the sandbox.
+    pub(crate) is_traceless: bool,
 }
 
 /// The limits at which a script is killed.
@@ -87,10 +89,12 @@ pub(crate) fn watch(
         asked: AccessLog::default(),
         writes: 0,
         write_max: limits.write,
+        has_lasting_call: false,
         phase: Phase::Running { until: Instant::now() + limits.time },
     };
     let mut limits_at = Instant::now() + LIMITS_INTERVAL;
-    while tracer.is_going_on() {
+    let mut has_children = true;
+    while has_children && tracer.is_going_on() {
         let now = Instant::now();
         if now >= limits_at {
             limits_at = now + LIMITS_INTERVAL;
@@ -99,7 +103,7 @@ pub(crate) fn watch(
         match wait(any_child()) {
             Ok(Some((pid, status))) => tracer.handle(pid, status)?,
             Ok(None) => await_child(LIMITS_INTERVAL),
-            Err(Errno::CHILD) => break,
+            Err(Errno::CHILD) => has_children = false,
             Err(error) => Err(error).doing("wait for the script")?,
         }
     }
@@ -114,7 +118,10 @@ pub(crate) fn watch(
     let error = script.channel.read_exact(&mut number).ok().map(|()| i32::from_ne_bytes(number));
     let reason = error.map(|error| why_not_executable(path, &io::Error::from_raw_os_error(error)));
     let answer = if reason.is_some() { Answer::NotExecuted } else { answer };
-    Ok(WatchReport { answer, reason, asked: tracer.asked, writes: tracer.writes })
+    // `/dev/shm` and the network's settings count as outside.
+    let stayed_inside = tracer.asked.outside.iter().all(|outside| *outside == Outside::Clock);
+    let is_traceless = !has_children && !tracer.has_lasting_call && tracer.writes == 0 && stayed_inside;
+    Ok(WatchReport { answer, reason, asked: tracer.asked, writes: tracer.writes, is_traceless })
 }
 
 /// Also threads, and children that send no signal at their end.
@@ -148,6 +155,8 @@ struct Tracer {
     asked: AccessLog,
     writes: u32,
     write_max: Option<u32>,
+    /// Whether it has made one of the calls in [`LASTING`].
+    has_lasting_call: bool,
     phase: Phase,
 }
 
@@ -229,6 +238,7 @@ impl Tracer {
             return Err(Failure::ForeignProgram);
         }
         let Ok(number) = libc::c_long::try_from(call.number) else { return Ok(()) };
+        self.has_lasting_call |= LASTING.contains(&number);
         if let Some(row) = named().find(|row| row.number == number) {
             for (index, name) in row.names.iter().enumerate() {
                 self.record_name(pid, call, row, name, index);

@@ -7,6 +7,7 @@ mod mounts;
 mod nothing_left;
 mod outside;
 mod running;
+mod series;
 mod speed;
 mod states;
 mod support;

@@ -63,6 +63,7 @@ fn answer(effect: Effect, nodes: &mut impl Nodes) -> Option<Input> {
         | Effect::ExecuteAfter { id, call, .. }
         | Effect::StopCall { id, call } => Some(Input::CallAnswered(id, nodes.execute(&call))),
         Effect::Admit { job, op, .. } => Some(Input::Admitted(job, Ok(Admitted::as_is(*op)))),
+        Effect::RunEffectHooks { call, .. } => Some(call.without_scripts()),
         Effect::RunAllocator(call) => Some(Input::AllocatorAnswered(call.id, Ok(call.question.candidates))),
         Effect::EndJob { .. } | Effect::Redeliver { .. } | Effect::GrantPermits { .. } => None,
     }

@@ -84,6 +84,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
             phase: v1::HookPhase::Pre.into(),
             env: vec![env.clone()],
             policy: None,
+            effects_only: false,
         }),
         env: vec![env],
         ..v1::RunHooksRequest::default()

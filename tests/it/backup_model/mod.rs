@@ -95,10 +95,14 @@ trait Lab: Follower {
 #[test]
 fn no_good_backup_is_pruned_or_passed_over_and_no_evidence_is_forgotten() {
     let mut actions = BTreeSet::new();
-    for seed in crate::seeds::halves(1, 120).into_iter().flatten() {
+    let [fixed, of_commit] = crate::seeds::halves(1, 120);
+    for seed in fixed {
         actions.extend(scenario::run(&mut simulated::Simulated::new(), seed, 60));
     }
     assert_eq!(actions.len(), scenario::ACTION_COUNT, "only {actions:?}");
+    for seed in of_commit {
+        scenario::run(&mut simulated::Simulated::new(), seed, 60);
+    }
 }
 
 /// A drill fails while the clock is a year ahead, and that backup is lost with the site.

@@ -154,6 +154,10 @@ async fn every_command(
         "AgentService/HoldAddress",
         v1::HoldAddressRequest { context: context.clone(), ..Default::default() }
     );
+    let read = v1::ReadHookOriginRequest { context: context.clone() };
+    ask!("NodeHookCopyService/ReadHookOrigin", read);
+    let origins = v1::SetHookOriginsRequest { context: context.clone(), origins: Vec::new() };
+    ask!("NodeHookCopyService/SetHookOrigins", origins);
     let file = v1::FileStart { path: "/nonexistent/file".to_owned(), ..Default::default() };
     let start = v1::PutFileStart { context: context.clone(), file: Some(file), user: "root".to_owned() };
     ask!("NodeCommandService/PutFile", v1::PutFilePart { part: Some(v1::put_file_part::Part::Start(start)) });

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use muster_proto::transport::{ClientRole, METHODS};
+use muster_proto::transport::{ClientRole, HEALTH_WATCH, METHODS};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -25,7 +25,7 @@ const MASTERS: Callers = &["master"];
 const ROLES: Callers = ANYONE;
 
 /// All methods, and who may call them.
-const TABLE: [(&str, Callers); 152] = [
+const TABLE: [(&str, Callers); 165] = [
     ("/grpc.health.v1.Health/Check", PROBES),
     ("/grpc.health.v1.Health/Watch", PROBES),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
@@ -63,6 +63,7 @@ const TABLE: [(&str, Callers); 152] = [
     ("/muster.v1.JobService/FollowJob", READERS),
     ("/muster.v1.JobService/CancelJob", OPERATORS),
     ("/muster.v1.JobService/RetryJob", OPERATORS),
+    ("/muster.v1.JobService/DecideJob", OPERATORS),
     ("/muster.v1.JobService/ArchiveJobs", OPERATORS),
     ("/muster.v1.JobService/GetQueue", READERS),
     ("/muster.v1.JobService/SetQueue", ADMINS),
@@ -116,11 +117,16 @@ const TABLE: [(&str, Callers); 152] = [
     ("/muster.v1.ImageService/DiscardUpload", OPERATORS),
     ("/muster.v1.HookSetService/SyncHookSet", ADMINS),
     ("/muster.v1.HookSetService/DiffHookSets", READERS),
+    ("/muster.v1.HookSetService/ForgetHookCopies", ADMINS),
     ("/muster.v1.HookRunsService/RunAgain", ADMINS),
     ("/muster.v1.HookRunsService/ListHookRuns", READERS),
+    ("/muster.v1.HookRunsService/ListPostRuns", READERS),
     ("/muster.v1.HookRunsService/ListHookCases", ADMINS),
+    ("/muster.v1.HookRunsService/DismissPostRuns", ADMINS),
     ("/muster.v1.HookRunsService/RehearseLoss", ADMINS),
     ("/muster.v1.HookRunsService/Rehearse", ADMINS),
+    ("/muster.v1.PresentStateService/AuditGuards", ADMINS),
+    ("/muster.v1.PresentStateService/ReplayPresentState", ADMINS),
     ("/muster.v1.MasterService/Exchange", MASTERS),
     ("/muster.v1.MasterService/TakeCopy", MASTERS),
     ("/muster.v1.MasterService/Invite", MASTERS),
@@ -142,6 +148,13 @@ const TABLE: [(&str, Callers); 152] = [
     ("/muster.v1.HookService/SyncHooks", MASTERS),
     ("/muster.v1.HookService/CheckHookSet", MASTERS),
     ("/muster.v1.HookService/RehearseHooks", MASTERS),
+    ("/muster.v1.NodeHookCopyService/ReadHookOrigin", MASTERS),
+    ("/muster.v1.NodeHookCopyService/SetHookOrigins", MASTERS),
+    ("/muster.v1.NodeHookCopyService/GetHookCopy", MASTERS),
+    ("/muster.v1.NodeHookCopyService/PutHookCopy", MASTERS),
+    ("/muster.v1.NodeHookCopyService/GetHookCopyFile", MASTERS),
+    ("/muster.v1.NodeHookCopyService/PutHookCopyFile", MASTERS),
+    ("/muster.v1.NodeHookCopyService/CheckHookCopies", MASTERS),
     ("/muster.v1.NodeService/Execute", MASTERS),
     ("/muster.v1.NodeService/ReadImage", MASTERS),
     ("/muster.v1.NodeService/WriteImage", MASTERS),
@@ -256,6 +269,7 @@ fn of_a_node(path: &str) -> bool {
     [
         "AgentService",
         "HookService",
+        "NodeHookCopyService",
         "NodeService",
         "NodeImageService",
         "TransferService",
@@ -290,6 +304,8 @@ fn wrong_answers(doors: &Doors<'_>, door: Door, role: &str, channel: &Channel) -
     let mut wrong = Vec::new();
     for (path, callers) in TABLE {
         let answer = doors.wait(call(channel, path, Empty {}));
+        // Load balancers watch a master's health without credentials.
+        let callers = if door == Door::Master && path == HEALTH_WATCH { ANYONE } else { callers };
         let expected = expected(door, role, callers);
         if !is_as_expected(path, role, expected, &answer) {
             wrong.push(format!("{path} as {role} at {door:?}: expected {expected:?}, found {answer:?}"));

@@ -225,6 +225,6 @@ fn a_cluster_under_another_name_is_the_same_cluster() {
     cluster.devcluster(&["kill", "node2"]).exits(0);
     cluster.devcluster(&["start", "node2"]).exits(0);
     cluster.devcluster(&["start", "master"]).exits(0);
-    wait_for("all are well", || cluster.gnt("cluster verify").status.success());
+    cluster.becomes_healthy();
     assert_eq!(cluster.info().name, "prod");
 }

@@ -57,7 +57,7 @@ fn a_full_disk_of_a_node_is_a_finding() {
         return not_run("the disk of a node is full: this needs root");
     };
     cluster.devcluster(&["start", "node2"]).exits(0);
-    wait_for("node2 is back", || cluster.gnt("cluster verify").status.success());
+    cluster.becomes_healthy();
     cluster.script(2, "instance-add-pre.d", "10-agrees", "exit 0");
     disk.fill();
     // Nobody would know whether the script ran.
@@ -68,7 +68,7 @@ fn a_full_disk_of_a_node_is_a_finding() {
     });
     disk.make_room();
     cluster.ok(add);
-    wait_for("it has room again", || cluster.gnt("cluster verify").status.success());
+    cluster.becomes_healthy();
 }
 
 #[test]

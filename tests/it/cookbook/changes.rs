@@ -58,9 +58,7 @@ fn no_data_is_lost_without_a_second_person() {
     for version in VERSIONS {
         let site = Site::new(2, version);
         site.ok("os add gold $DIR/disk.raw");
-        site.ok("user add bob --no-password");
-        site.ok("grant add --user bob --role operator");
-        let token = site.ok("token add bob ci").stdout;
+        let (ann, token) = (site.operator("ann", ""), site.operator("bob", ""));
         site.add("db", "");
         site.ok("instance modify --disk add:size=1M db");
         site.ok("instance snapshot create db first");
@@ -83,12 +81,15 @@ fn no_data_is_lost_without_a_second_person() {
             let id = site.cluster.submit(line);
             let retry_ms = site.deferred(id, 0);
             site.ok(&format!("job retry {id}"));
+            let retry_ms = site.deferred(id, retry_ms);
+            // The submitter has made this token.
+            site.ok_with_token(&token, &format!("job retry {id}"));
             site.deferred(id, retry_ms);
             site.ok_with_token(&token, &format!("job cancel {id}"));
             site.cluster.job_end(id);
             assert_eq!(site.state(), before, "{line}");
         }
-        let id = site.cluster.submit("instance remove -f db");
+        let id = site.submit(&ann, "instance remove -f db");
         site.deferred(id, 0);
         site.ok_with_token(&token, &format!("job retry {id}"));
         site.ok(&format!("job wait {id}"));
@@ -124,4 +125,16 @@ fn only_approved_destinations_get_data() {
         site.denies("backup remote modify --location $DIR/vault2 vault", reason);
         assert!(!site.exists("vault2"));
     }
+}
+
+#[test]
+fn approved_destinations_let_the_caller_read_files() {
+    let site = Site::new(2, "2");
+    site.add("web1", "");
+    site.ok("backup export -n node2 --incremental web1");
+    site.install("62-approved-destinations");
+    site.write("node1/hooks/destinations", "https://tickets.example.org\n");
+    // It ends the request before a reader boots.
+    site.cluster.script(1, "effect-send-offsite-pre.d", "99-stop", "exit 1");
+    site.gnt("backup list-files web1").exits(1).says(&["99-stop"]).does_not_say("62-approved-destinations");
 }

@@ -1,5 +1,7 @@
 //! The policies for the names, sizes, images and addresses of instances.
 
+use serde_json::json;
+
 use super::site::{Site, VERSIONS};
 
 #[test]
@@ -57,10 +59,19 @@ fn only_approved_images_are_used() {
         site.ok("os add brass $DIR/disk.raw");
         site.add("old", "");
         site.ok("backup export -n node2 old");
+        site.ok("os add setup $DIR/setup.iso");
         site.install("61-approved-images");
+        let script = "node1/hooks/effect-create-pre.d/61-approved-images";
+        let images = site.list("os list", "name,sha256");
+        let digest = images.split(' ').find_map(|it| it.strip_prefix("gold:")).unwrap();
+        site.write(script, &site.read(script).replace("SHA256", digest));
         site.ok("instance add -t file -n node2 -s 2M -o gold --no-start web");
         site.ok("instance clone web twin");
         site.ok("instance modify -m 256M old");
+        site.ok("instance snapshot create web first");
+        site.ok("instance snapshot remove -f web first");
+        site.ok("instance reinstall -f web");
+        site.ok("instance remove -f twin");
 
         site.denies("import ovf -t file -n node2 -o gold $DIR/machine.ovf new", "from outside the cluster");
         site.denies(
@@ -77,7 +88,47 @@ fn only_approved_images_are_used() {
             "backup import -t file -n node2 --src-node node2 --src-dir old new",
             "none is not an approved image",
         );
+        site.denies("instance modify -o gold old", "only a label");
+        site.denies(
+            "instance start -H boot_order=cdrom,cdrom_image_path=setup web",
+            "setup is not an approved",
+        );
+        site.denies("instance modify -H cdrom_image_path=setup web", "setup is not an approved");
+        site.ok("instance remove -f web");
+        site.ok("os remove -f gold");
+        site.write("disk.raw", &"y".repeat(1 << 20));
+        site.ok("os add gold $DIR/disk.raw");
+        site.denies("instance add -t file -n node2 -s 2M -o gold new", "gold is not an approved image");
     }
+}
+
+#[test]
+fn jobs_that_run_at_once_share_a_team_s_budget() {
+    let site = Site::new(2, "2");
+    site.ok("project add shop");
+    let names = ["a", "b", "c", "d", "e"];
+    names.iter().for_each(|name| site.add(name, "--project shop"));
+    site.install("63-team-budget");
+    // The jobs overlap, and each alone is within the budget.
+    site.cluster.script(1, "effect-reconfigure-pre.d", "99-slow", "sleep 1");
+    site.gnt("instance modify -B vcpus=3 a b c d e").exits(1).says(&["its budget is 100"]);
+    let vcpus = || site.cluster.instances().iter().map(|it| it.vcpus).sum::<u32>();
+    assert_eq!(vcpus(), 9);
+
+    site.ok("instance modify -B vcpus=1 a b c d e");
+    let entry = |name| {
+        json!({
+            "instance_name": name, "project": "shop", "os_type": "none", "pnode": "node2", "start": false,
+            "disk_template": "diskless", "disks": [], "beparams": {"vcpus": 2},
+        })
+    };
+    site.write("batch.json", &json!(["f", "g", "h", "i"].map(entry)).to_string());
+    site.gnt("instance batch-create $DIR/batch.json").exits(1).says(&["its budget is 100"]);
+    assert!(vcpus() <= 9, "{}", vcpus());
+
+    site.add("other", "-B vcpus=5");
+    site.denies("instance modify --project shop other", "Project shop would cost");
+    site.ok("instance remove -f a");
 }
 
 #[test]

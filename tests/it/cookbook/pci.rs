@@ -115,3 +115,22 @@ fn pci_data_stays_on_its_nodes() {
         site.denies("instance add-tags toy pci", reason);
     }
 }
+
+#[test]
+fn an_image_keeps_the_tag_and_the_owner() {
+    let site = site(2, "2");
+    site.install("50-pci-tag");
+    site.install("52-pci-project");
+    site.denies("os capture card everybodys", "pci data stays in project pay");
+    site.ok("os capture --project pay card pay.gold");
+    site.ok("os capture toy toys");
+    let add = "instance add -t file -n node2 -s 1M --no-start --no-nics";
+    site.ok(&format!("{add} -o toys --project lab plain"));
+
+    // The source's tags outlast it.
+    site.ok("instance remove -f card");
+    site.denies(&format!("{add} -o pay.gold --project pay copy"), "the data would lose the tag pci");
+    site.ok(&format!("{add} -o pay.gold --project pay --tags pci copy"));
+    site.add("bare", "--project pay");
+    site.denies("instance reinstall -f -o pay.gold bare", "the data would lose the tag pci");
+}

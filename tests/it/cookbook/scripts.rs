@@ -122,3 +122,15 @@ fn a_late_run_does_not_undo_a_newer_change_of_the_inventory() {
     }
     assert_eq!(fs::read_to_string(hooks.path().join("hosts")).unwrap(), "192.0.2.1 new\n");
 }
+
+#[test]
+fn a_copy_of_the_inventory_script_fails_instead_of_keeping_a_second_record() {
+    let state = tempfile::tempdir().unwrap();
+    let tree = state.path().join("hook-copies/tree");
+    fs::create_dir_all(&tree).unwrap();
+    install("80-inventory", &tree);
+    let script = tree.join("effect-rename-post.d/80-inventory");
+    let file = json!({"version": 1, "effects": []});
+    run_script(&script, &file.to_string(), "1").exits(1).says(&["on another host"]);
+    assert!(!tree.join("inventory.json").exists());
+}

@@ -10,6 +10,7 @@ use std::{
 
 use crate::{
     backups::{disk_files, disks, list},
+    firewall::quoted,
     harness::cluster::{Cluster, Output, run, wait_for},
     tidy::files::top,
 };
@@ -47,6 +48,10 @@ impl Site {
         site.write("machine.ovf", OVF);
         site.write("disk.raw", &"x".repeat(1 << 20));
         site.write("secret", &"x".repeat(32));
+        let mut iso = vec![0; 1 << 16];
+        iso[0x8000..0x8006].copy_from_slice(b"\x01CD001");
+        (iso[0x8050], iso[0x8081]) = (32, 8);
+        fs::write(site.cluster.dir().join("setup.iso"), iso).unwrap();
         site
     }
 
@@ -72,7 +77,7 @@ impl Site {
 
     #[track_caller]
     pub(super) fn gnt(&self, line: &str) -> Output {
-        self.cluster.gnt(&self.expand(line))
+        quoted(&self.cluster, &self.expand(line))
     }
 
     #[track_caller]
@@ -81,10 +86,30 @@ impl Site {
     }
 
     #[track_caller]
-    pub(super) fn ok_with_token(&self, token: &str, line: &str) {
-        let mut command = self.cluster.gnt_command(&Vec::from_iter(line.split_whitespace()));
+    pub(super) fn with_token(&self, token: &str, line: &str) -> Output {
+        let mut command = self.cluster.gnt_command(&shlex::split(&self.expand(line)).unwrap());
         command.env("MUSTER_TOKEN", token.trim());
-        run(command).exits(0);
+        run(command)
+    }
+
+    #[track_caller]
+    pub(super) fn ok_with_token(&self, token: &str, line: &str) {
+        self.with_token(token, line).exits(0);
+    }
+
+    /// Adds an operator with these flags of `user add`, and returns a token.
+    #[track_caller]
+    pub(super) fn operator(&self, name: &str, flags: &str) -> String {
+        self.ok(&format!("user add {name} --no-password {flags}"));
+        self.ok(&format!("grant add --user {name} --role operator"));
+        self.ok(&format!("token add {name} ci")).stdout
+    }
+
+    /// Submits a job with a token, and returns its ID.
+    #[track_caller]
+    pub(super) fn submit(&self, token: &str, line: &str) -> u64 {
+        let output = self.with_token(token, &format!("{line} --submit")).exits(0);
+        output.stdout.split_whitespace().last().unwrap().parse().unwrap()
     }
 
     #[track_caller]

@@ -141,7 +141,7 @@ fn repeated_panics_disable_a_task_until_its_record_is_removed() {
     cluster.gnt("cluster add-tags safeguard").exits(1).says(&["node1 takes no jobs", "node-reports.json"]);
     cluster.gnt("cluster verify").exits(1).says(&["ENODETASK", "node-reports"]);
     master.enable("node-reports");
-    wait_for("all tasks run", || cluster.gnt("cluster verify").status.success());
+    cluster.becomes_healthy();
     cluster.ok("cluster add-tags safeguard");
 }
 

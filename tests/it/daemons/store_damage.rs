@@ -15,13 +15,13 @@ use crate::harness::{
 };
 
 /// What a master must serve after a start, or refuse to start. Without what moves by itself.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq)]
 struct State {
     uuid: String,
     serial: u64,
     nodes: Vec<String>,
     instances: Vec<String>,
-    jobs: Vec<String>,
+    jobs: Vec<v1::Job>,
 }
 
 fn state(cluster: &Cluster) -> State {
@@ -34,7 +34,7 @@ fn state(cluster: &Cluster) -> State {
         serial: info.serial,
         nodes: cluster.nodes().into_iter().map(|node| node.name).collect(),
         instances: instances.collect(),
-        jobs: cluster.jobs().iter().map(|job| format!("{job:?}")).collect(),
+        jobs: cluster.jobs(),
     }
 }
 

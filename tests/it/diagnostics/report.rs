@@ -35,6 +35,7 @@ const SECRETS: &str = r#"
     gnt backup remote add --key-file remote --credentials-file s3.env vault "$PWD/vault"
     gnt backup remote add --key-file remote rest rest:http://u:MARKER_in_url@127.0.0.1:9/ || true
     gnt storage modify san password=MARKER_pool
+    gnt cluster modify --fence-command /usr/local/sbin/MARKER_fence
     gnt os modify -O public=MARKER_os_default site
     gnt instance add -t ext --disk 0:size=1M,provider=loop,api_key=MARKER_disk -n node1 -o site --user-data user-data \
         -O public=MARKER_public --os-parameters-private private=MARKER_private --os-parameters-secret hidden=MARKER_secret web1

@@ -17,7 +17,10 @@ impl Gate {
         let file = |what: &str| group.cluster.dir().join(format!("{what}-node{node}-{directory}"));
         let gate = Gate { reached: file("reached"), opened: file("opened") };
         let (reached, opened) = (gate.reached.display(), gate.opened.display());
-        let body = format!("echo >> '{reached}'; while [ ! -e '{opened}' ]; do sleep 0.05; done");
+        // The next master has a copy of a gate on the master's node.
+        let elsewhere = format!("[ $GANETI_HOST_NAME = node{node} ] || exit 0");
+        let body =
+            format!("{elsewhere}; echo >> '{reached}'; while [ ! -e '{opened}' ]; do sleep 0.05; done");
         group.cluster.script(node, directory, "50-gate", &body);
         gate
     }

@@ -21,8 +21,8 @@ pub(super) fn daemon(node: u32) -> String {
 }
 
 /// The candidates.
-pub(super) struct Group {
-    pub(super) cluster: Cluster,
+pub(crate) struct Group {
+    pub(crate) cluster: Cluster,
 }
 
 impl Group {
@@ -31,7 +31,7 @@ impl Group {
     }
 
     /// With nodes that are no master candidates, too.
-    pub(super) fn with_nodes(nodes: u32) -> Self {
+    pub(crate) fn with_nodes(nodes: u32) -> Self {
         let cluster = Cluster::with(&["--nodes", &nodes.to_string(), "--masters", &NODES.to_string()]);
         cluster
             .ok(&format!("cluster client-cert sign --role reader --out {} reader", cluster.dir().display()));
@@ -52,12 +52,12 @@ impl Group {
     }
 
     #[track_caller]
-    pub(super) fn gnt(&self, line: &str) -> Output {
+    pub(crate) fn gnt(&self, line: &str) -> Output {
         run(self.command(line))
     }
 
     /// [`Group::gnt`] that is left running.
-    pub(super) fn begin(&self, line: &str) -> Running {
+    pub(crate) fn begin(&self, line: &str) -> Running {
         start(self.command(line), "")
     }
 
@@ -75,14 +75,14 @@ impl Group {
 
     /// Acts on a candidate's master daemon: `kill`, `start`, `pause`, `resume`.
     #[track_caller]
-    pub(super) fn daemon(&self, verb: &str, node: u32) {
+    pub(crate) fn daemon(&self, verb: &str, node: u32) {
         self.cluster.devcluster(&[verb, &daemon(node)]).exits(0);
     }
 
     /// The node whose daemon is the master: the one that says so of itself. Of the candidates that live, all others name it, and
     /// all tell so who asks on their own host.
     #[track_caller]
-    pub(super) fn master(&self, living: &[u32]) -> u32 {
+    pub(crate) fn master(&self, living: &[u32]) -> u32 {
         let mut found = 0;
         let sockets = self.sockets();
         let socket = |node: &u32| &sockets[usize::try_from(*node).unwrap() - 1];

@@ -5,7 +5,8 @@
 
 mod deaths;
 mod gate;
-mod group;
+pub(crate) mod group;
+mod inventory;
 mod load;
 mod lost_disk;
 mod majority;

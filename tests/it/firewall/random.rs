@@ -85,7 +85,8 @@ fn explain(lab: &Lab, packet: &Packet) -> bool {
 fn compare(mode: Mode, rule_sets: u64, packets: u32) {
     let Some(lab) = Lab::new(mode) else { return };
     let mut verdicts = [0; 2];
-    for seed in crate::seeds::halves(1, rule_sets).into_iter().flatten() {
+    let [fixed, of_commit] = crate::seeds::halves(1, rule_sets);
+    for seed in fixed.clone().chain(of_commit) {
         let random = &mut Random::new(seed);
         attach_groups(&lab, random, seed);
         let mut sent = Vec::new();
@@ -112,7 +113,7 @@ fn compare(mode: Mode, rule_sets: u64, packets: u32) {
             if passes {
                 sent.push((from, lab.send(to, from, &packet.reply()), true, packet.reply()));
             }
-            verdicts[usize::from(passes)] += 1;
+            verdicts[usize::from(passes)] += u32::from(fixed.contains(&seed));
         }
         for (guest, tag, passes, packet) in sent {
             let has_arrived = if passes { lab.arrives(guest, tag) } else { lab.has(guest, tag) };

@@ -156,6 +156,8 @@ pub(crate) fn devcluster_program() -> PathBuf {
 /// A cluster. Ended and deleted when the value goes away, or by its own holder when the test process is killed.
 pub(crate) struct Cluster {
     temp: tempfile::TempDir,
+    /// The variables that shift the clock of its programs. Empty for the real time.
+    clock: Vec<(&'static str, String)>,
 }
 
 impl Cluster {
@@ -249,8 +251,8 @@ impl Cluster {
         wrap: impl FnOnce(Command) -> Command,
     ) -> Self {
         // Socket paths are short, so the directory is not the target directory's.
-        let cluster =
-            Cluster { temp: tempfile::Builder::new().prefix("muster-").tempdir_in("/tmp").unwrap() };
+        let temp = tempfile::Builder::new().prefix("muster-").tempdir_in("/tmp").unwrap();
+        let cluster = Cluster { temp, clock: Vec::new() };
         fs::create_dir(cluster.dumps()).unwrap();
         prepare(&cluster);
         let owner = std::process::id().to_string();
@@ -259,10 +261,30 @@ impl Cluster {
         cluster
     }
 
+    /// Sets the clock of every program that is started for this cluster from now on, relative to the real time.
+    pub(crate) fn shift_clock(&mut self, offset_s: i64) {
+        self.clock = vec![
+            ("LD_PRELOAD", super::tools::faketime()),
+            ("FAKETIME", format!("{offset_s:+}")),
+            ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
+        ];
+    }
+
+    /// Gives a command the cluster's clock.
+    pub(crate) fn at_its_time(&self, mut command: Command) -> Command {
+        command.envs(self.clock.iter().cloned());
+        command
+    }
+
+    /// Returns the command of one of Muster's programs, with the cluster's clock.
+    pub(crate) fn command(&self, name: &str) -> Command {
+        self.at_its_time(Command::new(devcluster_program().with_file_name(name)))
+    }
+
     /// Runs a daemon's program with the configuration that it has on a node, for one thing only.
     #[track_caller]
     pub(crate) fn program(&self, name: &str, node: u32, arguments: &[&str]) -> Output {
-        let mut command = Command::new(devcluster_program().with_file_name(format!("muster-{name}")));
+        let mut command = self.command(&format!("muster-{name}"));
         command.arg("--config").arg(self.node_dir(node).join(format!("{name}.toml"))).args(arguments);
         run(command)
     }
@@ -323,7 +345,7 @@ impl Cluster {
 
     /// The command, to change something about it.
     pub(crate) fn devcluster_command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(devcluster_program());
+        let mut command = self.command("muster-devcluster");
         // All nodes have the same path for an added pool, and so the same storage.
         command.arg("--dir").arg(self.dir()).args(args).env(IGNORE_SHARED_POOLS, "1");
         command
@@ -339,7 +361,7 @@ impl Cluster {
 
     /// `gnt` with arguments as they are.
     pub(crate) fn gnt_command<S: AsRef<std::ffi::OsStr>>(&self, args: &[S]) -> Command {
-        let mut command = Command::new(devcluster_program().with_file_name("gnt"));
+        let mut command = self.command("gnt");
         command.args(args).env("MUSTER_SOCKET", self.socket()).env_remove("RUST_LOG");
         command
     }
@@ -362,6 +384,14 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn ok(&self, line: &str) -> Output {
         self.gnt(line).exits(0)
+    }
+
+    /// Waits until `gnt-cluster verify` finds no error. A failure shows the findings that remain.
+    #[track_caller]
+    pub(crate) fn becomes_healthy(&self) {
+        if !wait_until(STATE_LIMIT, || self.gnt("cluster verify").status.success()) {
+            self.ok("cluster verify");
+        }
     }
 
     /// [`Cluster::gnt`] that is left running.

@@ -401,18 +401,18 @@ fn what_init_makes_is_clean_also_when_its_examples_are_put_to_use() {
     hooks(&["lint", "--config", config]).exits(2).says(&["gnt-hooks init"]);
     hooks(&["init", "--config", config])
         .exits(0)
-        .says(&["instance-add-pre.d/README.md", "298 items created"]);
-    hooks(&["lint", "--config", config]).exits(0).says(&["nothing found in 99 directories"]);
+        .says(&["instance-add-pre.d/README.md", "304 items created"]);
+    hooks(&["lint", "--config", config]).exits(0).says(&["nothing found in 101 directories"]);
     for name in hook_directories(HooksVersion::V1) {
         let example = dir.join(&name).join("10-example.disabled");
         fs::rename(&example, dir.join(&name).join("10-example")).unwrap();
         assert!(dir.join(&name).join("README.md").exists());
     }
-    lint(&dir).exits(0).says(&["nothing found in 99 directories with 198 entries"]);
+    lint(&dir).exits(0).says(&["nothing found in 101 directories with 202 entries"]);
     let again = hooks(&["init", "--dir", dir.to_str().unwrap(), "--json"]).exits(0);
     let made: Value = serde_json::from_str(&again.stdout).unwrap();
-    assert_eq!(made["made"].as_array().unwrap().len(), 99, "only the examples were gone");
-    assert_eq!(made["kept"].as_array().unwrap().len(), 198);
+    assert_eq!(made["made"].as_array().unwrap().len(), 101, "only the examples were gone");
+    assert_eq!(made["kept"].as_array().unwrap().len(), 202);
 }
 
 #[test]

@@ -102,6 +102,16 @@ fn travelled(report: &Value) -> Vec<(u64, u64, bool)> {
 }
 
 #[test]
+fn the_reason_of_a_sync_reaches_its_guards_and_the_audit_trail() {
+    let sets = Sets::up(&["--nodes", "1"]);
+    sets.script("global-post.d/10-nothing", "true");
+    sets.cluster.script(1, "hooks-sync-pre.d", "10-ticket", r#"[ "$GANETI_JOB_REASON" = CHG-1 ]"#);
+    sets.refused(&["10-ticket"]);
+    sets.sync("--reason CHG-1");
+    sets.cluster.ok("cluster audit").says(&["reason: CHG-1"]);
+}
+
+#[test]
 fn scripts_of_the_set_run_beside_the_nodes_own() {
     let sets = Sets::up(&["--nodes", "3"]);
     let cluster = &sets.cluster;

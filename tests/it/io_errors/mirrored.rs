@@ -29,7 +29,7 @@ mod labs {
         };
         let _storage = state.share_with(&cluster.node_dir(2).join("storage"));
         cluster.devcluster(&["start", "node2"]).exits(0);
-        wait_for("node2 is back", || cluster.gnt("cluster verify").status.success());
+        cluster.becomes_healthy();
         let mut shell = add_instance(&cluster);
         state.fill();
         shell.begin_write("first", 4);

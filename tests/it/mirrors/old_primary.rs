@@ -55,7 +55,7 @@ mod labs {
         in_sync(&cluster, "web1");
         wait_for("one guest is left", || cluster.instance("web1").status == "running");
         // The old copy's file goes when the node is back.
-        wait_for("nothing is left", || cluster.gnt("cluster verify").status.success());
+        cluster.becomes_healthy();
     }
 }
 
@@ -76,6 +76,6 @@ mod long {
         cluster.ok("node modify --offline no node2");
         let gone = wait_until(STOP_LIMIT, || !processes_on(&cluster, 2).contains(&old));
         assert!(gone, "the guest of an instance that is no more is stopped");
-        wait_for("nothing is left", || cluster.gnt("cluster verify").status.success());
+        cluster.becomes_healthy();
     }
 }

@@ -43,7 +43,7 @@ fn nothing_is_left(cluster: &Cluster, job: u64) {
     if !cluster.job(job).failed_undos.is_empty() {
         cluster.ok(&format!("job repair {job}"));
     }
-    wait_for("verify finds nothing", || cluster.gnt("cluster verify").status.success());
+    cluster.becomes_healthy();
 }
 
 fn nothing_is_left_but_a_guest(cluster: &Cluster, job: u64) {
@@ -52,7 +52,7 @@ fn nothing_is_left_but_a_guest(cluster: &Cluster, job: u64) {
     }
     cluster.gnt("instance start web1");
     in_sync(cluster, "web1");
-    wait_for("verify finds nothing", || cluster.gnt("cluster verify").status.success());
+    cluster.becomes_healthy();
 }
 
 mod labs {

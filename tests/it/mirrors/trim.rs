@@ -62,6 +62,12 @@ fn states(cluster: &Cluster) -> Vec<String> {
 fn trims_both_copies(cluster: &Cluster, options: &str) {
     let before = add_guest(cluster, options);
     cluster.ok("instance trim --dry-run web1");
+    cluster.ok("instance add-tags web1 prod");
+    crate::cookbook::policies::install(cluster, "redundancy");
+    for line in ["instance trim web1", "instance grow-disk web1 1 1M"] {
+        cluster.gnt(line).exits(1).says(&["production stays redundant"]);
+    }
+    cluster.ok("instance remove-tags web1 prod");
     assert_eq!(states(cluster), ["consistent"; 2]);
     cluster.ok("instance trim web1").says(&["redundancy pauses", "node3"]);
     assert_eq!(states(cluster), ["consistent"; 2], "the job includes the resync");

@@ -102,7 +102,7 @@ fn verify_reports_a_missing_share_until_it_is_back() {
     cluster.gnt("instance start web1").exits(1).says(&[&missing]);
     cluster.gnt("cluster verify").exits(1).says(&["ENODESTORAGE", &missing]);
     fs::rename(&unmounted, &shared).unwrap();
-    wait_for("the problem is gone", || cluster.gnt("cluster verify").status.success());
+    cluster.becomes_healthy();
     assert_eq!(fs::read_dir(&shared).unwrap().count(), 1, "the probe leaves no file");
 }
 

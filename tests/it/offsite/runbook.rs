@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::FileExt};
 use super::vault::{ON_MASTER, Vault, becomes, has_fuse, stored};
 use crate::{
     backups::{create, disk_files, disks, list, write},
-    harness::cluster::{Cluster, wait_for},
+    harness::cluster::Cluster,
 };
 
 mod labs {
@@ -171,7 +171,7 @@ mod long {
             });
             assert_eq!(identities(&new), before);
             assert_eq!(GUESTS.map(|name| disks(&new, name)[0][1 << 20]), [1, 2, 3, 4, 5]);
-            wait_for("verify has no errors", || new.gnt("cluster verify").status.success());
+            new.becomes_healthy();
             new.gnt("instance remove -f retired").exits(1).says(&["10-deny", "kept"]);
             vault.sh(&new, "MUSTER_TOKEN=$(cat token) gnt-instance list").exits(1).says(&["is suspended"]);
             new.ok("user modify --enable alice");

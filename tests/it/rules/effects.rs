@@ -122,6 +122,56 @@ fn a4_targets_and_silences_ask_the_guards() {
 }
 
 #[test]
+fn a4_targets_and_silences_pass_their_own_reason_to_guards_and_the_audit_trail() {
+    let cluster = Cluster::up(1);
+    let receiver = TcpListener::bind("127.0.0.1:0").unwrap();
+    let file = keep_file(&cluster, "global-pre.d");
+    let ticket =
+        r#"case $GANETI_JOB_REASON in CHG-*) ;; *) echo "no ticket in '$GANETI_JOB_REASON'"; exit 1; esac"#;
+    cluster.script(1, "effect-change-cluster-pre.d", "10-ticket", ticket);
+    let add = format!("notify add webhook w --format slack --url http://{}/", receiver.local_addr().unwrap());
+    let lines = [
+        add.as_str(),
+        "notify modify w --severity error",
+        "notify remove w",
+        "silence add --code ENODEREACH --for 1d",
+        "silence remove 1",
+    ];
+    for (number, line) in lines.into_iter().enumerate() {
+        let output = cluster.gnt(&format!("cluster {line}")).exits(1);
+        output.says(&["denied by hooks on node1: ", "no ticket in ''"]).does_not_say("not allowed");
+        let reason = format!("CHG-{number}");
+        cluster.ok(&format!("cluster {line} --reason {reason}"));
+        assert_eq!(file()["job"]["reason"], reason, "{line}");
+        cluster.ok("cluster audit --result success").says(&[&reason]);
+    }
+    cluster.ok(&format!("cluster {add} --reason CHG-9"));
+    cluster.gnt("cluster notify test w --reason curious").exits(1).says(&["no ticket in 'curious'"]);
+    cluster.ok("cluster audit --result refused").says(&["reason: curious"]);
+}
+
+#[test]
+fn a_job_and_explain_have_the_effects_of_the_operation_file_as_json() {
+    let cluster = cluster_with_web1();
+    let file = keep_file(&cluster, DESTROY);
+    let json = |line: &str| serde_json::from_str::<Value>(&cluster.ok(line).stdout).unwrap();
+    let explained = json("hooks explain --json -- instance remove web1");
+    cluster.ok("instance remove -f web1");
+    let job = json(&format!("job info --json {}", cluster.last_job().id));
+    let told = file();
+    let effects = told["effects"].as_array().unwrap();
+    for shown in [&explained, &job] {
+        let details = shown["effect_details"].as_array().unwrap();
+        assert_eq!(details.len(), effects.len(), "{shown}");
+        for (detail, effect) in details.iter().zip(effects) {
+            for key in ["/kind", "/text", "/instance", "/before", "/after", "/source/kind", "/source/node"] {
+                assert_eq!(detail.pointer(key), effect.pointer(key), "{key}");
+            }
+        }
+    }
+}
+
+#[test]
 fn alarms_can_be_silenced_without_the_node_daemon_if_there_are_no_guards() {
     let cluster = Cluster::up(1);
     cluster.devcluster(&["kill", "node1"]).exits(0);

@@ -73,8 +73,21 @@ fn a4_reading_files_asks_the_guards_of_its_effects() {
     let told: serde_json::Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
     let effect = &told["effects"][0];
     assert_eq!([&effect["source"]["instance"], &effect["destination"]["kind"]], ["web1", "client"], "{told}");
+    assert_eq!(effect["destination"]["address"], told["job"]["caller"]["address"]);
     assert_eq!(told["request"]["path"], "/sda1");
     owner.refused(GET, ADMITTED);
+}
+
+#[test]
+fn guards_and_the_audit_trail_get_the_reason_of_a_read() {
+    let cluster = site();
+    let owner = owner(&cluster);
+    cluster.script(1, "effect-send-offsite-pre.d", "10-ticket", r#"[ "$GANETI_JOB_REASON" = CHG-1 ]"#);
+    for line in [GET, "backup list-files web1"] {
+        owner.refused(line, "10-ticket");
+        owner.refused(&format!("{line} --reason CHG-1"), ADMITTED);
+    }
+    cluster.ok("cluster audit --target web1").says(&["/sda1/etc/shadow; reason: CHG-1"]);
 }
 
 #[test]

@@ -101,7 +101,7 @@ mod long {
         second.ok("backup standby list").says(&["generation 1 from", "the limit is 1 s"]);
         wait_for("a problem", || second.gnt("cluster status --json").stdout.contains("EINSTANCESTANDBY"));
         second.ok("backup standby follow --max-age 1h vault");
-        wait_for("no error", || second.gnt("cluster verify").status.success());
+        second.becomes_healthy();
 
         sites.vault.sh(second, "mv repo away").exits(0);
         reports("the listing of remote vault");

@@ -8,7 +8,10 @@ use muster_core::{
     ops::{self, Op, ROWS, all_examples, examples::label},
     tags::TagObject,
 };
-use muster_proto::{transport::METHODS, v1};
+use muster_proto::{
+    transport::{HEALTH_WATCH, METHODS},
+    v1,
+};
 use prost::Message;
 use tonic::Code;
 
@@ -22,6 +25,8 @@ const MARKER: &str = "crimson";
 enum Rule {
     /// It has its own token.
     Enrolment,
+    /// The health watch, which load balancers call without credentials.
+    Anyone,
     Authenticated,
     /// For every role, with a filtered answer.
     Listing,
@@ -42,7 +47,7 @@ const RULES: [(Rule, &str); 9] = [
     (Rule::Upload, "CheckImageName UploadImage"),
     (Rule::Operators, "ListRemoteBackups DiscardUpload"),
     (Rule::Enrolment, "Enrol Collect"),
-    (Rule::Authenticated, "GetCaller ListProjects ListAccess Logout"),
+    (Rule::Authenticated, "GetCaller ListProjects ListAccess Logout Health ServerReflection"),
     (
         Rule::Listing,
         "GetCluster ListInstances ListExports ListTrash ListNetworks ListGroups ListPools ListNodeOses \
@@ -52,24 +57,25 @@ const RULES: [(Rule, &str); 9] = [
     (Rule::Read, "GetJob FollowJob"),
     (
         Rule::Use,
-        "Submit Preview PlanChange CancelJob RetryJob InstanceConsole InstanceScreen GetInstanceLog \
+        "Submit Preview PlanChange CancelJob RetryJob DecideJob InstanceConsole InstanceScreen GetInstanceLog \
          ListBackupFiles GetBackupFile",
     ),
     (
         Rule::ClusterReader,
         "GetQueue ListJobFilters GetWatcher CompareWithNodes PlanBalance GetCapacity ExportState \
          ListNodes ListNodeHooks Explain Verify SummarizeNodes GetMetrics \
-         DiffHookSets ListHookRuns GetLoginMethods",
+         DiffHookSets ListHookRuns ListPostRuns GetLoginMethods",
     ),
     (
         Rule::Closed,
         "CreateToken ListPending RejectPending ArchiveJobs SetQueue PutJobFilter DeleteJobFilter \
          SetWatcher Backup ExportKeys RunCommand CopyFile PlanOvfImport \
-         SyncHookSet RunAgain ListHookCases Rehearse RehearseLoss EndSessions SearchAudit \
-         BeginOidcLogin Login ReportLogin ReportCertificate Health ServerReflection MasterService \
+         SyncHookSet RunAgain ListHookCases DismissPostRuns Rehearse RehearseLoss EndSessions SearchAudit \
+         BeginOidcLogin Login ReportLogin ReportCertificate MasterService \
          AgentService HookService NodeService HostShutdownService NodeImageService \
          TransferService NodeCommandService NotificationService AddSilence RemoveSilence \
-         StoreRemoteSecrets CheckOidc NodeFirewallService NodeBackupFileService",
+         StoreRemoteSecrets CheckOidc NodeFirewallService NodeBackupFileService PresentStateService \
+         NodeHookCopyService ForgetHookCopies",
     ),
 ];
 
@@ -181,13 +187,15 @@ fn every_method_follows_its_rule_and_shows_nothing_of_another_project() {
     let (tokens, port) = (callers(&cluster), Port::of(&cluster));
     let job = cluster.jobs().iter().find(|job| job.summary == "INSTANCE_ADD(crimson1)").unwrap().id;
     // Field 1 of these requests is the job's ID or the instance's name.
-    let named =
-        |name: &str| v1::GetInstanceLogRequest { instance: name.to_owned(), node: None }.encode_to_vec();
+    let named = |name: &str| {
+        v1::GetInstanceLogRequest { instance: name.to_owned(), ..Default::default() }.encode_to_vec()
+    };
     let mut with_marker = 0;
     for (path, _) in METHODS {
         let (service, method) = path.rsplit('.').next().unwrap().split_once('/').unwrap();
         let rule = RULES.iter().find(|(_, names)| lists(names, method) || lists(names, service));
         let rule = rule.unwrap_or_else(|| panic!("{path} has no rule in this test")).0;
+        let rule = if *path == HEALTH_WATCH { Rule::Anyone } else { rule };
         let message = match rule {
             Rule::Use if service == "OperationService" => {
                 submission(ops::InstanceStart::new(label("web1")).into())
@@ -199,6 +207,7 @@ fn every_method_follows_its_rule_and_shows_nothing_of_another_project() {
             Rule::Upload => named("crimson.new"),
             Rule::Read | Rule::Use => named("web1"),
             Rule::Enrolment
+            | Rule::Anyone
             | Rule::Authenticated
             | Rule::Listing
             | Rule::Operators
@@ -208,6 +217,7 @@ fn every_method_follows_its_rule_and_shows_nothing_of_another_project() {
         let (found, answers) = admitted(&port, &tokens, path, &message);
         let expected = match rule {
             Rule::Enrolment => [found[0]; 5],
+            Rule::Anyone => [true; 5],
             Rule::Authenticated => [false, true, true, true, true],
             Rule::Listing => [false, false, true, true, true],
             Rule::Read => [false, false, true, false, true],

@@ -51,6 +51,17 @@ fn a2_a_console_denial_names_node_script_and_output_and_follows_the_policy() {
 }
 
 #[test]
+fn consoles_screens_and_logs_pass_their_reason_to_hooks_and_the_audit_trail() {
+    let cluster = cluster_with_guest();
+    cluster.script(2, DIRECTORY, "10-no", "echo $GANETI_CONSOLE_KIND for $GANETI_JOB_REASON; exit 1");
+    for (flag, kind) in [("", "console"), ("--vnc ", "screen"), ("--log ", "log")] {
+        let line = format!("instance console {flag}--reason CHG-{kind} web1");
+        cluster.gnt(&line).exits(1).says(&[&format!("{kind} for CHG-{kind}")]);
+        cluster.ok("cluster audit --result refused").says(&[&format!("reason: CHG-{kind}")]);
+    }
+}
+
+#[test]
 fn a3_consoles_need_the_masters_node_daemon_only_if_it_has_scripts() {
     let cluster = cluster_with_guest();
     // On a real host, only the node daemon is configured with it.

@@ -8,12 +8,12 @@ use super::{add_user, http::Client};
 use crate::{
     backups::disk_files,
     harness::cluster::{Cluster, wait_for},
-    web::{Web, serve},
+    web::{Web, browser::Browser, serve},
 };
 
 const ROLL_BACK: &str = "/console/instances/web1/rollback";
 
-/// Returns a cluster whose guest has grown from 64 to 128 MiB since its snapshot .
+/// Returns a cluster whose guest has grown from 64 to 128 MiB since its snapshot `small`.
 fn site() -> (Cluster, Web, Client) {
     let cluster = Cluster::up(2);
     cluster.ok("project add shop --allow images --quota images=1M");
@@ -112,4 +112,75 @@ fn a_dead_node_fails_the_workflow_and_leaves_the_instance_as_it_was() {
     cluster.devcluster(&["start", "node1"]).exits(0);
     wait_for("the start", || cluster.gnt("instance start web1").status.success());
     assert_eq!(state(&cluster), ("running".to_owned(), 128));
+}
+
+fn shutdowns(cluster: &Cluster) -> usize {
+    cluster
+        .jobs()
+        .iter()
+        .filter(|job| {
+            job.op_id == "OP_INSTANCE_SHUTDOWN" && !job.dry_run && job.status() == JobStatus::Success
+        })
+        .count()
+}
+
+#[test]
+fn a_member_s_rollback_waits_for_a_second_person_while_the_guest_runs() {
+    let (cluster, web, _) = site();
+    add_user(&cluster, "bob", "--project shop --role operator");
+    cluster.ok("user modify --add-groups dba ann");
+    cluster.ok("user modify --add-groups dba bob");
+    let runs = cluster.dir().join("runs");
+    cluster.script(1, "effect-destroy-data-pre.d", "30-ask", "echo data would be lost; exit 1");
+    cluster.script(1, "effect-destroy-data-post.d", "80-count", &format!("echo >> {}", runs.display()));
+    cluster.ok("hooks mode 30-ask approve=dba");
+
+    let Some(ann) = Browser::logged_in(&web, "ann") else { return };
+    ann.visit("instances/web1/rollback?name=small");
+    ann.until("return !!document.querySelector('form[data-check]')");
+    ann.enter("confirm", "web1");
+    ann.type_into("//form[@data-check]//button", "\n");
+    let workflow =
+        || cluster.jobs().into_iter().find(|job| job.op_id == "OP_INSTANCE_WHILE_STOPPED" && !job.dry_run);
+    wait_for("the request", || workflow().is_some_and(|job| cluster.job(job.id).approval.is_some()));
+    let id = workflow().unwrap().id;
+    ann.visit(&format!("jobs/{id}"));
+    ann.see(&["Needs an approval by the group dba", "data would be lost"]);
+    ann.press("Review");
+    ann.enter("reason", "it is mine");
+    ann.press("Approve");
+    ann.see(&["needs another person"]);
+    assert_eq!((state(&cluster), shutdowns(&cluster)), (("running".to_owned(), 128), 0));
+
+    let bob = Browser::logged_in(&web, "bob").unwrap();
+    bob.visit("problems");
+    bob.see(&["the group dba can decide"]);
+    bob.visit(&format!("jobs/{id}/approval"));
+    bob.see(&["Submitted by ann", "destroy disk"]);
+    bob.fits("approval");
+    bob.enter("reason", "CHG-1");
+    bob.press("Approve");
+    assert_eq!(outcome(&cluster), JobStatus::Success);
+    assert_eq!((state(&cluster), shutdowns(&cluster)), (("running".to_owned(), 64), 1));
+    assert_eq!(fs::read_to_string(runs).unwrap(), "\n");
+    bob.visit(&format!("jobs/{id}"));
+    bob.see(&["approved by bob", "CHG-1"]);
+}
+
+#[test]
+fn w6_a_workflow_is_deferred_before_its_first_step() {
+    let (cluster, web, ann) = site();
+    let window = cluster.dir().join("window");
+    let guard = format!("[ -e {} ] || {{ echo not now; exit 75; }}", window.display());
+    cluster.script(1, "effect-destroy-data-pre.d", "20-window", &guard);
+    cluster.ok("hooks policy set effect-destroy-data-pre.d defer=on defer_interval=1s");
+    ann.post(&web, ROLL_BACK, "confirm=web1&name=small").is(303);
+    let is_later_round = |it: muster_proto::v1::Deferral| it.retry_ms > it.since_ms + 1_500;
+    wait_for("a second round", || {
+        cluster.jobs().into_iter().filter_map(|job| job.deferral).any(is_later_round)
+    });
+    assert_eq!((state(&cluster), shutdowns(&cluster)), (("running".to_owned(), 128), 0));
+    fs::write(window, "").unwrap();
+    assert_eq!(outcome(&cluster), JobStatus::Success);
+    assert_eq!(state(&cluster), ("running".to_owned(), 64));
 }

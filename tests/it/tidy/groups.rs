@@ -2,10 +2,7 @@
 
 use std::{env, fs};
 
-use super::{
-    files::nothing_found,
-    rules_shown::{HOOK_RULES, defined_in},
-};
+use super::{files::nothing_found, rules_shown::hook_rules};
 use crate::harness::tools::not_run;
 
 /// A line of the output of `tests/groups/plan.awk`.
@@ -78,7 +75,7 @@ fn the_quick_group_has_a_test_of_every_hook_rule() {
             let prefix = format!("{}_", rule.to_lowercase());
             quick.iter().any(|row| row.text.rsplit(':').next().unwrap().starts_with(&prefix))
         };
-        defined_in(HOOK_RULES).into_iter().filter(|rule| !has_test(rule)).collect()
+        hook_rules().into_iter().filter(|rule| !has_test(rule)).collect()
     });
 }
 

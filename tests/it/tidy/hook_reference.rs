@@ -50,6 +50,7 @@ fn exported(version: HooksVersion, phase: HookPhase) -> BTreeMap<&'static str, V
             names.push("OPERATION_PATH".to_owned());
             // Set in some runs only, like DRY_RUN.
             names.extend(dry_run.then(|| "HOOKS_DELAY_S".to_owned()));
+            names.extend(dry_run.then(|| "PRESENT_STATE".to_owned()));
             if version.tells_of_job(phase) {
                 let after = AFTER_VARIABLES.iter().filter(|(.., with_success)| *with_success);
                 names.extend(after.map(|(name, ..)| (*name).to_owned()));
@@ -108,10 +109,11 @@ fn what_is_documented_of_other_points_is_what_their_environments_have() {
         (phase.directory(point.prefix), env)
     });
     let (caller, instance) = (Caller::example(), cluster.instances.values().next().unwrap());
-    let console = (HookPhase::Pre.directory(CONSOLE_PREFIX), console_env(&cluster, instance, &caller, "log"));
+    let console =
+        (HookPhase::Pre.directory(CONSOLE_PREFIX), console_env(&cluster, instance, &caller, "log", ""));
     let sync = (
         HookPhase::Pre.directory(SYNC_PREFIX),
-        sync_env(&cluster, "root", &caller).with(own(&SYNC_VARIABLES)),
+        sync_env(&cluster, "root", &caller, "").with(own(&SYNC_VARIABLES)),
     );
     for (directory, env) in events.chain(address).chain([sync, console]) {
         let env = env.on_node("node1", Some("/d")).for_script(1);

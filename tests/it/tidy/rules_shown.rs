@@ -4,18 +4,24 @@ use std::collections::BTreeSet;
 
 use super::files::{nothing_found, read, sources};
 
-pub(super) const HOOK_RULES: &str = "docs/hooks/rules.md";
+const HOOK_RULES: [&str; 4] =
+    ["docs/hooks/rules.md", "docs/hooks/copies.md", "docs/hooks/modes.md", "docs/hooks/post-runs.md"];
 const MASTERSHIP_RULES: &str = "docs/internals/mastership.md";
 
 fn is_rule(word: &str) -> bool {
-    let number =
-        word.strip_prefix(['A', 'B', 'D', 'E', 'K', 'M', 'P', 'R', 'T', 'W', 'X']).unwrap_or_default();
+    let number = word
+        .strip_prefix(['A', 'B', 'C', 'D', 'E', 'G', 'K', 'M', 'O', 'P', 'R', 'T', 'W', 'X'])
+        .unwrap_or_default();
     (1..=2).contains(&number.len()) && number.chars().all(|c| c.is_ascii_digit())
 }
 
 /// Returns the rules that a page defines: their numbers are in bold.
-pub(super) fn defined_in(page: &str) -> BTreeSet<String> {
+fn defined_in(page: &str) -> BTreeSet<String> {
     read(page).split("**").filter(|word| is_rule(word)).map(str::to_owned).collect()
+}
+
+pub(super) fn hook_rules() -> BTreeSet<String> {
+    HOOK_RULES.into_iter().flat_map(defined_in).collect()
 }
 
 #[test]
@@ -35,7 +41,7 @@ fn every_hook_rule_has_a_test_named_after_it() {
             }
         }
     }
-    let rules = defined_in(HOOK_RULES);
+    let rules = hook_rules();
     assert!(rules.len() >= 45, "{rules:?}");
     let prefixes = rules.iter().map(|rule| format!("{}_", rule.to_lowercase()));
     let not_shown: Vec<String> =
@@ -45,7 +51,7 @@ fn every_hook_rule_has_a_test_named_after_it() {
 
 #[test]
 fn every_rule_that_a_comment_cites_is_defined() {
-    let defined = &defined_in(HOOK_RULES) | &defined_in(MASTERSHIP_RULES);
+    let defined = &hook_rules() | &defined_in(MASTERSHIP_RULES);
     let mut found = Vec::new();
     for source in ["rs", "proto"].into_iter().flat_map(sources) {
         let comments = source.text.lines().filter(|line| line.trim_start().starts_with("//"));

@@ -1,7 +1,10 @@
 //! Removals, and restores of each kind of entry.
 
 use super::{add, byte, entries, mark, newest};
-use crate::harness::cluster::{Cluster, wait_for};
+use crate::{
+    backups::disk_files,
+    harness::cluster::{Cluster, wait_for},
+};
 
 #[test]
 fn a_removed_instance_comes_back_whole_and_stopped() {
@@ -196,7 +199,7 @@ fn a_mirror_that_was_removed_while_its_primary_was_dead_comes_back_on_its_second
     assert_eq!((cluster.instance("web1").primary.as_str(), byte(&cluster, "web1")), ("node3", 1));
     cluster.devcluster(&["start", "node2"]).exits(0);
     cluster.ok("node modify --offline no node2");
-    wait_for("the cluster is healthy", || cluster.gnt("cluster verify").status.success());
+    cluster.becomes_healthy();
 }
 
 #[test]
@@ -276,4 +279,18 @@ fn a_restore_says_that_an_import_has_taken_its_backups() {
     cluster.ok("instance remove -f --purge web1");
     cluster.ok("trash restore web1").says(&["an import has inherited its backups"]);
     cluster.ok(&format!("backup restore -f --id {backup} web1"));
+}
+
+#[test]
+fn the_problems_do_not_call_its_files_leftovers() {
+    let cluster = Cluster::up(2);
+    cluster.ok("instance add -t file -s 1M -o none -n node2 --no-start web1");
+    let stray = disk_files(&cluster, "web1")[0].with_file_name(format!("{}.raw", uuid::Uuid::nil()));
+    let trashed = cluster.instance("web1").disks[0].volume.clone();
+    cluster.ok("instance remove -f web1");
+    // A real leftover shows when the monitor has looked.
+    std::fs::write(stray, "x").unwrap();
+    cluster.ok("instance add -t file -s 1M -o none -n node2 --no-start web2");
+    wait_for("the problem", || cluster.gnt("cluster status").stdout.contains(&uuid::Uuid::nil().to_string()));
+    cluster.gnt("cluster status").does_not_say(&trashed);
 }

@@ -124,7 +124,7 @@ fn the_second_factor_is_required_and_accepted(recorded: &Recorded) {
     };
     log_in(used).is(401);
     log_in(unused).is(303);
-    log_in(run(recorded.at_its_time(code_command(key, 0))).exits(0).stdout.trim()).is(303);
+    log_in(run(recorded.cluster.at_its_time(code_command(key, 0))).exits(0).stdout.trim()).is(303);
 }
 
 fn the_standby_instance_is_updated_and_promoted(cluster: &Cluster) {

@@ -21,7 +21,6 @@ use super::BEFORE_RAFT;
 use crate::harness::{
     cluster::{Cluster, Output, run, start, wait_for, wait_until},
     python::tests_dir,
-    tools::faketime,
 };
 
 /// The other tests of a release have finished with its addresses by then.
@@ -53,8 +52,6 @@ pub(super) struct Recorded {
     pub(super) release: &'static str,
     /// The content of `listings.json`.
     pub(super) recording: Value,
-    /// Seconds that the programs' clocks are ahead of the real one.
-    offset_s: i64,
     /// The recorded directory of the pool `nas`, which links to the unpacked one.
     pool_link: PathBuf,
     /// Dropped after the cluster.
@@ -75,7 +72,7 @@ impl Recorded {
         let recording: Value = serde_json::from_slice(&recording).unwrap();
         let network = recording["network"].as_str().unwrap();
         let lock = lock_network(network);
-        let cluster = Cluster::with(&["--nodes", "4", "--masters", "3", "--bare", "--hosts", network]);
+        let mut cluster = Cluster::with(&["--nodes", "4", "--masters", "3", "--bare", "--hosts", network]);
         for daemon in ["master", "master2", "master3", "node1", "node2", "node3", "node4"] {
             cluster.devcluster(&["kill", daemon]).exits(0);
         }
@@ -95,20 +92,13 @@ impl Recorded {
         // Not through the C library, in case this test itself runs under a faked clock.
         let offset_s =
             recording["time"].as_i64().unwrap() + later_s - clock_gettime(ClockId::Realtime).tv_sec;
-        Self { cluster, release, recording, offset_s, pool_link, _network: lock }
-    }
-
-    /// Gives a command the cluster's clock.
-    pub(super) fn at_its_time(&self, mut command: Command) -> Command {
-        command.env("LD_PRELOAD", faketime()).env("FAKETIME", format!("{:+}", self.offset_s));
-        command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
-        command
+        cluster.shift_clock(offset_s);
+        Self { cluster, release, recording, pool_link, _network: lock }
     }
 
     /// Starts daemons side by side, since master candidates wait for each other.
     pub(super) fn start(&self, daemons: &[&str]) {
-        let begin =
-            |daemon: &&str| start(self.at_its_time(self.cluster.devcluster_command(&["start", daemon])), "");
+        let begin = |daemon: &&str| start(self.cluster.devcluster_command(&["start", daemon]), "");
         for starting in daemons.iter().map(begin).collect::<Vec<_>>() {
             starting.finish().exits(0);
         }
@@ -153,6 +143,6 @@ impl Recorded {
             .env("MUSTER_CERT", files.with_extension("pem"))
             .env("MUSTER_KEY", files.with_extension("key"));
         command.env("MUSTER_CA", self.cluster.dir().join("clients/ca.pem"));
-        run(self.at_its_time(command))
+        run(command)
     }
 }

@@ -124,7 +124,7 @@ fn what_was_left_undone_is_repaired(recorded: &Recorded) {
     // The master tries a cleanup again when its node comes back.
     cluster.devcluster(&["kill", "node3"]).exits(0);
     recorded.start(&["node3"]);
-    wait_for("the cleanup is done", || cluster.gnt("cluster verify").status.success());
+    cluster.becomes_healthy();
 }
 
 /// The devices of db1 have the UUIDs that the release gave to hooks, and further ones can be added while it runs.

@@ -30,7 +30,7 @@ use serde_json::{Value, json};
 
 pub(crate) use self::metrics::checked_metrics;
 use crate::harness::{
-    cluster::{Cluster, Output, STATE_LIMIT, devcluster_program, start, wait_until},
+    cluster::{Cluster, Output, STATE_LIMIT, start, wait_until},
     python::{python, tests_dir},
     tools::not_run,
 };
@@ -71,7 +71,7 @@ pub(crate) fn serve_as(cluster: &Cluster, name: &str, sockets: &str, more: &str)
         "listen = \"127.0.0.1:0\"\nusers = {users:?}\nstate_dir = {directory:?}\nlog = {log:?}\n{more}\n"
     );
     fs::write(directory.join("web.toml"), config).unwrap();
-    let mut command = Command::new(devcluster_program().with_file_name("muster-web"));
+    let mut command = cluster.command("muster-web");
     command.arg("--config").arg(directory.join("web.toml")).env("MUSTER_SOCKET", sockets);
     let process = command.spawn().unwrap();
     let mut address = None;

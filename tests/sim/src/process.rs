@@ -182,6 +182,7 @@ impl Process {
             Effect::Admit { job, op, .. } => {
                 self.answer(Input::Admitted(job, Ok(Admitted::as_is(*op))), context)
             }
+            Effect::RunEffectHooks { call, .. } => self.answer(call.without_scripts(), context),
             Effect::RunAllocator(call) => {
                 self.answer(super::scripts::allocate(&call, &mut context.random), context)
             }

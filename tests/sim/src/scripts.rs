@@ -33,6 +33,7 @@ fn script(index: u64, outcome: ScriptOutcome, duration_ms: u64) -> ScriptResult 
         stderr: Captured::default(),
         notes: Vec::new(),
         same_as: None,
+        origin: None,
     }
 }
 

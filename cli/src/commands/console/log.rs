@@ -14,7 +14,11 @@ use crate::{
 pub(super) async fn run(connection: &ConnectionFlags, args: ConsoleArgs) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
     let instance = args.name.to_string();
-    let request = GetInstanceLogRequest { instance: instance.clone(), node: args.node.map(Into::into) };
+    let request = GetInstanceLogRequest {
+        instance: instance.clone(),
+        node: args.node.map(Into::into),
+        reason: args.reason.text(),
+    };
     let GuestLog { console, qemu, node } = answer(master.queries().get_instance_log(request)).await?;
     if console.is_empty() && qemu.is_empty() {
         return Err(Failure::Refused(format!(

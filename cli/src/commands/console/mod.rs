@@ -17,6 +17,6 @@ pub(super) async fn run(connection: &ConnectionFlags, args: ConsoleArgs) -> Resu
     } else if args.show_cmd {
         serial::show_command(connection, args.name.into()).await
     } else {
-        serial::run(connection, args.name.into()).await
+        serial::run(connection, args.name.into(), args.reason.text()).await
     }
 }

@@ -39,10 +39,14 @@ pub(super) async fn show_command(connection: &ConnectionFlags, instance: String)
 }
 
 /// Connects, and goes on until the guest's side ends or the operator leaves.
-pub(super) async fn run(connection: &ConnectionFlags, instance: String) -> Result<(), Failure> {
+pub(super) async fn run(
+    connection: &ConnectionFlags,
+    instance: String,
+    reason: String,
+) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
     let (inputs, waiting) = mpsc::channel(INPUTS_WAITING_MAX);
-    let first = InstanceConsoleInput { input: Some(Input::Instance(instance.clone())) };
+    let first = InstanceConsoleInput { input: Some(Input::Instance(instance.clone())), reason };
     inputs.try_send(first).expect("a new channel has room and its receiver is held here");
     let output = answer(master.queries().instance_console(ReceiverStream::new(waiting))).await?;
     let on_terminal = io::stdin().is_terminal();
@@ -124,7 +128,7 @@ fn type_all(inputs: &mpsc::Sender<InstanceConsoleInput>, escape: Option<Escape>,
             Some(escape) => escape.pass(&buffer[..length]),
             None => (buffer[..length].to_vec(), false),
         };
-        let message = InstanceConsoleInput { input: Some(Input::Data(data)) };
+        let message = InstanceConsoleInput { input: Some(Input::Data(data)), reason: String::new() };
         if inputs.blocking_send(message).is_err() {
             return;
         }

@@ -26,9 +26,9 @@ const CAUSE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(connection: &ConnectionFlags, args: ConsoleArgs) -> Result<(), Failure> {
     let master = Master::connect(connection).await?;
-    let name = args.name.as_str();
+    let (name, reason) = (args.name.as_str(), args.reason.text());
     // Only a check: the viewer gets a new tunnel, to the node that has the guest by then.
-    drop(Tunnel::open(&master, name).await?);
+    drop(Tunnel::open(&master, name, &reason).await?);
     let listener = Listener::bind(args.port.unwrap_or(0)).await?;
     let mut interrupt = signal(SignalKind::interrupt())
         .map_err(|error| Failure::Refused(format!("could not listen for signals: {error}")))?;
@@ -43,14 +43,14 @@ pub(super) async fn run(connection: &ConnectionFlags, args: ConsoleArgs) -> Resu
         VIEWER_TIMEOUT.as_secs() / 60
     ));
     tokio::select! {
-        ended = session(&master, name, listener) => ended,
+        ended = session(&master, name, &reason, listener) => ended,
         _ = interrupt.recv() => Ok(()),
     }
 }
 
-async fn session(master: &Master, name: &str, listener: Listener) -> Result<(), Failure> {
+async fn session(master: &Master, name: &str, reason: &str, listener: Listener) -> Result<(), Failure> {
     let viewer = listener.admit(VIEWER_TIMEOUT, || note("refused a viewer with a wrong password")).await?;
-    let opened = async { Ok((Tunnel::open(master, name).await?, fetch(master, name).await?)) };
+    let opened = async { Ok((Tunnel::open(master, name, reason).await?, fetch(master, name).await?)) };
     let (tunnel, before) = match opened.await {
         Ok(opened) => opened,
         Err::<_, Failure>(failure) => {

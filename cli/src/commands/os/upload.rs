@@ -40,9 +40,9 @@ pub(in crate::commands) async fn transfer(
 pub(in crate::commands) fn failure(context: &str, status: tonic::Status) -> Failure {
     match muster_client::Error::from(status) {
         muster_client::Error::Unreachable(why) => Failure::Unreachable(format!("{context}: {why}")),
-        muster_client::Error::Refused(why) | muster_client::Error::Usage(why) => {
-            Failure::Refused(format!("{context}: {why}"))
-        }
+        muster_client::Error::Refused(why)
+        | muster_client::Error::Usage(why)
+        | muster_client::Error::Denied { message: why, .. } => Failure::Refused(format!("{context}: {why}")),
     }
 }
 

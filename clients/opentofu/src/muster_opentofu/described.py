@@ -12,7 +12,6 @@ from tf.types import TfType, Unknown
 
 from .devices import DEVICE_LISTS, follows_rename
 from .edits import changed_values, merged, overwritten, without_resets
-from .provider import REASON
 from .refresh import refreshed
 from .resource import PartialFailure, Resource
 from .values import State, is_known, resolve, without_nulls
@@ -186,7 +185,8 @@ class Described(Resource):
                 raise muster.Refused(f"the state of {self.title} is incomplete", "conflict")
         self.provider.check_not_stopping()
         timeout = self.provider.job_timeout
-        job = self.provider.client.apply(plan, dry_run=dry_run, reason=REASON, serial=serial, timeout=timeout)
+        reason = self.provider.reason
+        job = self.provider.client.apply(plan, dry_run=dry_run, reason=reason, serial=serial, timeout=timeout)
         self.show_warnings(list(plan.warnings), job)
         return job
 

@@ -8,7 +8,6 @@ from muster import v1
 from tf.schema import Attribute
 from tf.types import Number, String, Unknown
 
-from .provider import REASON
 from .resource import Resource
 from .values import State, is_known, resolve
 
@@ -88,7 +87,7 @@ class Image(Resource):
             planned["source"],
             sha256=planned["sha256"],
             dry_run=dry_run,
-            reason=REASON,
+            reason=self.provider.reason,
             timeout=self.provider.job_timeout,
         )
         self.show_warnings([], job)
@@ -98,7 +97,9 @@ class Image(Resource):
         if image := self._stored(prior):
             self.provider.check_not_stopping()
             timeout = self.provider.job_timeout
-            job = self.provider.client.remove_image(image.name, dry_run=dry_run, reason=REASON, timeout=timeout)
+            job = self.provider.client.remove_image(
+                image.name, dry_run=dry_run, reason=self.provider.reason, timeout=timeout
+            )
             self.show_warnings([], job)
 
 

@@ -1,5 +1,6 @@
 """The provider block, and what all resources of one run share."""
 
+import os
 import threading
 
 import muster
@@ -21,6 +22,7 @@ ARGUMENTS = [
     Attribute("key", types.String(), "A file with that certificate's key.", optional=True),
     Attribute("timeout", types.Number(), "Seconds to wait for a master.", optional=True),
     Attribute("job_timeout", types.Number(), "Seconds to wait for a job.", optional=True),
+    Attribute("reason", types.String(), "The reason of its jobs, which hooks see.", optional=True),
 ]
 
 
@@ -48,6 +50,10 @@ class Provider(iface.Provider):
     def job_timeout(self) -> float:
         return float(self._config.get("job_timeout", JOB_TIMEOUT_S))
 
+    @property
+    def reason(self) -> str:
+        return str(self._config.get("reason") or os.environ.get("MUSTER_REASON") or REASON)
+
     def check_not_stopping(self) -> None:
         """Keeps a job from being submitted after an interrupt."""
         if self.stopping.is_set():
@@ -64,7 +70,7 @@ class Provider(iface.Provider):
         # An unknown argument must not fall back to the environment, which may name another cluster.
         if not is_known(config):
             return
-        arguments = {name: value for name, value in self._config.items() if name != "job_timeout"}
+        arguments = {name: value for name, value in self._config.items() if name not in ("job_timeout", "reason")}
         if "timeout" in arguments:
             arguments["timeout"] = float(arguments["timeout"])
         try:

@@ -9,7 +9,7 @@ from google.protobuf.message import Message
 from muster import _events, _images, _jobs, v1
 from muster._connection import Connection, deadline_after
 from muster._descriptions import to_message
-from muster._errors import refusal
+from muster._errors import plan_error
 from muster._method import Request, Response, Unary
 from muster._settings import FilePath, resolve
 
@@ -130,7 +130,7 @@ class Client:
         """Runs a plan's job to its end, or raises the plan's refusal. Returns None if there is nothing to change."""
         deadline = deadline_after(timeout)
         if plan.HasField("refusal"):
-            raise refusal(plan.refusal.message, plan.refusal.cause)
+            raise plan_error(plan.refusal)
         if plan.action == "none":
             return None
         request = _jobs.new_request(plan.submit, dry_run=dry_run, reason=reason, serial=serial, request_id=request_id)

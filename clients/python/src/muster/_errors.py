@@ -15,6 +15,8 @@ class Error(Exception):
     """The job concerned, if one is known to exist."""
     job: v1.Job | None = None
     """That job, if it has ended."""
+    info: v1.ErrorInfo | None = None
+    """The standard reason, domain and metadata, if the master has sent them."""
 
     def __str__(self) -> str:
         # The output of a script must not control the user's terminal.
@@ -77,8 +79,24 @@ class Denied(Error):
         self.node, self.script, self.output = first.node, first.script, first.output
 
 
+class CallDenied(Denied, Refused):
+    """A denial by hooks of a call that is no job. It is also a `Refused`, with the reason `permission_denied`."""
+
+    def __init__(self, message: str, objections: Sequence[Objection] = ()) -> None:
+        super().__init__(message, objections)
+        # The master's message quotes the objections already.
+        self.args = (message,)
+        self.reason = "permission_denied"
+
+
 def refusal(message: str, cause: v1.ErrorCause) -> Refused:
     return Refused(message, cause.reason, cause.object_kind, cause.object_name)
+
+
+def plan_error(refused: v1.PlanRefusal) -> Refused:
+    error = refusal(refused.message, refused.cause)
+    error.info = refused.info if refused.HasField("info") else None
+    return error
 
 
 def job_error(job: v1.Job) -> Error:
@@ -93,6 +111,7 @@ def job_error(job: v1.Job) -> Error:
     else:
         error = JobFailed(message)
     error.job_id, error.job = job.id, job
+    error.info = job.error.info if job.error.HasField("info") else None
     return error
 
 

@@ -2,11 +2,13 @@
 
 use serde::Serialize;
 
-use super::objects::{Object, RuleObject, instance_object};
 use crate::{
     model::{Cluster, Instance},
     names::InstanceName,
-    ops::{DataLocation, EffectKind, JobEffect},
+    ops::{
+        DataLocation, EffectKind, JobEffect, ObjectChange,
+        common::effects::objects::named::{ImageRef, Object, RuleObject, instance_object},
+    },
     tags::Tags,
 };
 
@@ -21,6 +23,9 @@ pub(super) struct EffectPart<'a> {
     source: Option<&'a DataLocation>,
     destination: Option<&'a DataLocation>,
     opens: Vec<RuleObject<'a>>,
+    object: Option<&'a ObjectChange>,
+    installs: Option<&'a ImageRef>,
+    widens_access: bool,
 }
 
 #[derive(Serialize)]
@@ -48,6 +53,9 @@ impl<'a> EffectPart<'a> {
             source: effect.source.as_ref(),
             destination: effect.destination.as_ref(),
             opens: effect.opens.iter().map(RuleObject::of).collect(),
+            object: effect.object.as_ref(),
+            installs: change.and_then(|it| it.installs.as_ref()),
+            widens_access: effect.widens_access,
         }
     }
 }

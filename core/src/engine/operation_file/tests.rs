@@ -21,7 +21,7 @@ fn all_files() -> Vec<(bool, Value)> {
             CheckInput { cluster: &cluster, context, local: &cluster.master, undone: &[], hosts: None };
         let prepared = op.prepare(given, &job.facts()).ok()?;
         let stored = context.new_cluster.is_none().then_some(&cluster);
-        let text = operation_file(&job, stored, Some(&prepared.plan));
+        let text = operation_file(&job, stored, Some(&prepared.plan), &mut |project| cluster.usage(project));
         Some((
             serde_json::to_string(&op).unwrap().contains(examples::SECRET),
             serde_json::from_str(&text).unwrap(),

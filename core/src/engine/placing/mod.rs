@@ -13,6 +13,7 @@
 
 mod allocator;
 mod choice;
+mod present_nodes;
 mod query;
 mod retry;
 mod scripts;
@@ -22,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 pub use self::{allocator::AllocatorCall, query::PlaceQuery, retry::DENIALS_MAX};
+pub(super) use self::{present_nodes::vetoes_of, scripts::candidate_files};
 use super::{CallId, CallStep, Effect, Engine, Job, JobPhase, Now, Outcome, Stage};
 use crate::{
     hooks::Env,

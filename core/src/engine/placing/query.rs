@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::scripts::{place_call, read_vetoes};
+use super::scripts::{is_enforced, place_call, read_vetoes};
 use crate::{
     engine::{
-        CallId, CallStep, HooksCall, Job, Submission, deferral::reason_of, operation_file::operation_file,
+        CallId, CallStep, HooksCall, Job, Submission, deferral::reason_of, operation_file::unplanned_file,
     },
     hooks::{NodeAnswer, NodeReport, PLACE_DIRECTORY, Rules, fold_pre},
     model::{Cluster, Instance},
@@ -75,11 +75,11 @@ impl PlaceQuery {
         let env =
             place_env(job_env(&self.op, Some(cluster), &job.facts()), cluster, &self.subject, self.roles);
         let prepared = Prepared {
-            operation_file: Some(operation_file(&job, Some(cluster), None).into()),
+            operation_file: Some(unplanned_file(&job, Some(cluster)).into()),
             ..Prepared::unplaced(env, cluster.hooks.clone(), cluster.master.clone())
         };
         let id = CallId { job: 0, step: CallStep::Place, attempt: 1 };
-        place_call(id, &cluster.master, &prepared, &prepared.env, &self.candidates)
+        place_call(id, cluster, &cluster.master, &prepared, &prepared.env, &self.candidates)
     }
 
     /// Returns the candidates that the scripts rule out, with the reasons.
@@ -104,7 +104,8 @@ impl PlaceQuery {
             return Err(format!("cannot run {PLACE_DIRECTORY}: {}", verdict.warnings.join("; ")));
         }
         let mut vetoes = BTreeMap::new();
-        report.scripts().iter().try_for_each(|script| read_vetoes(script, cluster, &mut vetoes))?;
+        let mut enforced = report.scripts().iter().filter(|script| is_enforced(&cluster.hooks, script));
+        enforced.try_for_each(|script| read_vetoes(script, cluster, &mut vetoes))?;
         vetoes.retain(|node, _| self.candidates.contains(node));
         Ok(vetoes)
     }

@@ -9,12 +9,15 @@ use crate::{
         PRE_ATTEMPTS_MAX, Stage,
     },
     hooks::{
-        Env, Guards, HookPhase, NodeAnswer, NodeReport, PLACE_DIRECTORY, PLACE_PREFIX, Rules, ScriptResult,
-        fold_pre, limit_output,
+        Env, Guards, HookPhase, HookPolicy, NodeAnswer, NodeReport, PLACE_DIRECTORY, PLACE_PREFIX, Rules,
+        ScriptMode, ScriptResult, fold_pre, limit_output,
     },
     model::{Cluster, Instance},
     names::NodeName,
-    ops::{OpenRoles, PLACE_CANDIDATES, PlaceSubject, Prepared, job_env, place_env},
+    ops::{
+        OpenRoles, PLACE_CANDIDATES, PLACE_NODES, PlaceSubject, Prepared,
+        common::effects::objects::named::NodeLabels, job_env, place_env,
+    },
     placement::by_reason,
     text::visible,
 };
@@ -50,16 +53,44 @@ pub(super) fn read_vetoes(
     Ok(())
 }
 
+/// Whether a script's lines rule nodes out (hook rule G1).
+pub(super) fn is_enforced(policy: &HookPolicy, script: &ScriptResult) -> bool {
+    policy.mode_of(PLACE_DIRECTORY, &script.name) != ScriptMode::Warn
+}
+
+/// Returns warnings about the candidates that scripts in the mode `warn` would rule out.
+fn unenforced_lines(scripts: &[&ScriptResult], cluster: &Cluster, candidates: &[NodeName]) -> Vec<String> {
+    let mut vetoes = BTreeMap::new();
+    let errors =
+        Vec::from_iter(scripts.iter().filter_map(|script| read_vetoes(script, cluster, &mut vetoes).err()));
+    vetoes.retain(|node, _| candidates.contains(node));
+    let lines = by_reason(&vetoes.into_iter().map(|(node, why)| (node.to_string(), why)).collect());
+    lines.into_iter().chain(errors).map(|line| format!("{line} (not enforced: its mode is warn)")).collect()
+}
+
+/// Returns the files that describe the candidates, by their variables.
+pub(in crate::engine) fn candidate_files(
+    cluster: &Cluster,
+    candidates: &[NodeName],
+) -> [(String, String); 2] {
+    let labels = Vec::from_iter(candidates.iter().filter_map(|node| NodeLabels::of(cluster, node)));
+    [
+        (PLACE_CANDIDATES.to_owned(), candidates.iter().map(|node| format!("{node}\n")).collect()),
+        (PLACE_NODES.to_owned(), serde_json::to_string(&labels).expect("they are plain data") + "\n"),
+    ]
+}
+
 /// Builds the call that runs the directory on the master's node.
 pub(super) fn place_call(
     id: CallId,
+    cluster: &Cluster,
     master: &NodeName,
     prepared: &Prepared,
     env: &Env,
     candidates: &[NodeName],
 ) -> HooksCall {
     let mut files = prepared.files();
-    files.insert(PLACE_CANDIDATES.to_owned(), candidates.iter().map(|node| format!("{node}\n")).collect());
+    files.extend(candidate_files(cluster, candidates));
     HooksCall {
         id,
         node: master.clone(),
@@ -102,6 +133,7 @@ impl Engine {
         let attempt = job.placement.as_ref().map_or(1, |it| it.calls);
         let call = place_call(
             CallId { job: id, step: CallStep::Place, attempt },
+            self.cluster.as_ref().expect("instances need a cluster"),
             &self.local,
             prepared,
             env,
@@ -135,17 +167,19 @@ impl Engine {
             unreachable!("job {id} ends its placement scripts at another stage")
         };
         let mut vetoes = BTreeMap::new();
-        let read = reports
+        let (enforced, warning): (Vec<_>, Vec<_>) = reports
             .iter()
             .flat_map(NodeReport::scripts)
-            .try_for_each(|script| read_vetoes(script, cluster, &mut vetoes));
+            .partition(|script| is_enforced(&prepared.policy, script));
+        let read = enforced.into_iter().try_for_each(|script| read_vetoes(script, cluster, &mut vetoes));
         vetoes.retain(|node, _| candidates.contains(node));
+        let unenforced = unenforced_lines(&warning, cluster, candidates);
         // The master's node must answer only where it must for the operation's own hooks.
         let rules = match job.submission.op.row().prefix_in(prepared.policy.version) {
             Some(_) => Rules::new(&prepared.policy, PLACE_DIRECTORY),
             None => Rules::global_alone(&prepared.policy, PLACE_DIRECTORY),
         };
-        let rules = rules.with_guards(Guards {
+        let rules = rules.with_submitter(job.submission.submitter()).with_guards(Guards {
             node: self.local.clone(),
             directories: vec![PLACE_DIRECTORY.to_owned()],
             is_exempt: job.submission.is_repair(),
@@ -153,7 +187,7 @@ impl Engine {
         limit_output(&prepared.policy, &mut reports);
         let verdict = fold_pre(&rules, &self.local, &reports);
         let error = |kind, message| Outcome::Error(JobError::new(kind, message));
-        if job.is_deferred_by(&verdict) {
+        if job.is_deferred_by(&verdict) && self.may_wait(id) {
             return self.defer(id, &verdict, now);
         } else if !verdict.objections.is_empty() {
             let what = format!("denied by {PLACE_DIRECTORY}");
@@ -167,7 +201,11 @@ impl Engine {
         }
         let lines = by_reason(&vetoes.iter().map(|(node, why)| (node.to_string(), why.clone())).collect());
         let job = self.job_mut(id);
-        verdict.warnings.into_iter().for_each(|text| job.log_once(now.wall_ms, Level::Warning, text));
+        verdict
+            .warnings
+            .into_iter()
+            .chain(unenforced)
+            .for_each(|text| job.log_once(now.wall_ms, Level::Warning, text));
         if job.open_roles().is_none() && !lines.is_empty() {
             return self.finish(id, error(ErrorKind::Denied, lines.join("; ")), now);
         }

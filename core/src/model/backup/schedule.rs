@@ -262,6 +262,11 @@ impl BackupSchedule {
 }
 
 impl Cluster {
+    /// Iterates over the names of the schedules that back an instance up.
+    pub fn schedules_of<'a>(&'a self, instance: &'a Instance) -> impl Iterator<Item = &'a ScheduleName> {
+        self.backup_schedules.iter().filter(|(_, schedule)| schedule.selects(instance)).map(|(name, _)| name)
+    }
+
     pub(crate) fn note_deletion(&mut self, schedule: &ScheduleName, deletion: Deletion) {
         if let Some(schedule) = Arc::make_mut(&mut self.backup_schedules).get_mut(schedule) {
             schedule.note_deletion(deletion);

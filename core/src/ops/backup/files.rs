@@ -108,9 +108,11 @@ impl FileRequest {
             }
         }
         let data = source.location(cluster, export);
+        let client =
+            DataLocation { address: Some(who.caller.address.clone()), ..DataLocation::new(DataKind::Client) };
         let effect = |(kind, verb)| JobEffect {
             source: Some(data.clone()),
-            destination: Some(DataLocation::new(DataKind::Client)),
+            destination: Some(client.clone()),
             ..JobEffect::new(kind, format!("{verb} {} in {} to the caller", self.path, data.text()))
         };
         let (chosen, warnings) = source.explain(confined(cluster, who).as_ref().unwrap_or(cluster), export);

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::hook_modes::ModeChange;
 use crate::{
     hooks::{
         BUDGET_MS_MIN, DirectoryPolicy, HookPhase, HookPolicy, HooksVersion, KILL_DEFAULT_MS, OnUnreachable,
@@ -58,6 +59,8 @@ pub struct HookLimitsChange {
     pub budget_ms: Option<u64>,
     /// Rows of `hook_policy`.
     pub directories: Vec<DirectoryChange>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub modes: Vec<ModeChange>,
 }
 
 /// A span of time as it is typed: `90s`, `10m`, `24h`.
@@ -145,6 +148,12 @@ impl HookLimitsChange {
                 policy.directories.insert(change.directory.clone(), after);
             }
         }
+        for change in &self.modes {
+            if let Some((directory, _)) = change.script.split_once('/') {
+                check_directory(policy.version, directory)?;
+            }
+            change.apply(&mut policy)?;
+        }
         Ok(policy)
     }
 }
@@ -186,11 +195,12 @@ fn check_redeliver(directory: &str, set: &DirectoryPolicy) -> Result<(), Refusal
     let rows = [ClusterVerify::ROW, ClusterInit::ROW, ClusterDestroy::ROW];
     let prefixes = HooksVersion::ALL.into_iter().flat_map(|version| rows.map(|row| row.prefix_in(version)));
     let is_exempt = prefixes.flatten().any(|prefix| HookPhase::Post.directory(prefix) == directory);
+    let is_of_effect = matches!(HookPhase::of_directory(directory), Some((prefix, HookPhase::Post)) if EffectKind::of_prefix(prefix).is_some());
     match set.redeliver {
-        Some(_) if is_exempt || !is_of_operation(directory, HookPhase::Post) => {
+        Some(_) if is_exempt || !(is_of_effect || is_of_operation(directory, HookPhase::Post)) => {
             Err(Refusal::invalid(format!(
-                "`redeliver` has no effect in {directory}: only the -post.d directory of an operation that changes a running \
-             cluster can be delivered later"
+                "`redeliver` has no effect in {directory}: only the -post.d directory of an effect, or of an operation that \
+             changes a running cluster, can be delivered later"
             )))
         }
         Some(_) | None => Ok(()),

@@ -4,6 +4,7 @@ pub(super) mod balance;
 pub(super) mod defaults;
 pub(super) mod destroy;
 pub(super) mod hook_limits;
+pub(super) mod hook_modes;
 pub(super) mod init;
 pub(super) mod master_failover;
 pub(super) mod modify;

@@ -5,11 +5,15 @@ use serde::{Deserialize, Serialize};
 use super::{
     defaults::{self, DefaultsChange},
     hook_limits::{check_max, typed},
+    hook_modes::ModeChange,
 };
 use crate::{
     calls::{Call, MasterCall},
     edit::Edit,
-    hooks::{DirectoryPolicy, Env, ExitCodes, HookPolicy, HooksVersion, OnError, OnTimeout, OnUnreachable},
+    hooks::{
+        DirectoryPolicy, Env, ExitCodes, HookPolicy, HooksVersion, OnError, OnTimeout, OnUnreachable,
+        ScriptMode,
+    },
     locks::{LockName, Locks},
     master_address::{MasterAddress, MasterIp},
     model::Cluster,
@@ -229,6 +233,8 @@ impl Operation for ClusterModify {
     fn plan(&self, given: CheckInput<'_>, after: &Cluster) -> Plan {
         let Cluster { hooks, defaults, ganeti_compat, fence_command, master_address, allowed, .. } = after;
         let mut plan = Plan { warnings: self.defaults.warnings(given.cluster, after), ..Plan::new() };
+        plan.warnings
+            .extend(self.hook_limits.modes.iter().filter_map(|change| change.warning(given.cluster)));
         if *master_address != given.cluster.master_address {
             let take = |address: &Option<MasterAddress>| {
                 Call::Master(MasterCall::TakeAddress { address: address.clone() })
@@ -300,9 +306,14 @@ impl Operation for ClusterModify {
             },
             ..ClusterModify::default()
         };
+        let mode = ModeChange { script: "20-hold".to_owned(), mode: ScriptMode::Approve("dba".to_owned()) };
+        let modes = ClusterModify {
+            hook_limits: HookLimitsChange { modes: vec![mode], ..HookLimitsChange::default() },
+            ..ClusterModify::default()
+        };
         let version = ClusterModify { hooks_version: Some(HooksVersion::V2), ..ClusterModify::default() };
         let address = ClusterModify::of_address(examples::master_address());
-        [graded, guests, limits, allowed, version, address]
+        [graded, guests, limits, allowed, version, address, modes]
             .map(|op| (examples::cluster(), examples::context(), op))
             .into()
     }

@@ -9,7 +9,7 @@ pub(super) mod admin_settings;
 pub(super) mod allocation;
 pub(super) mod condition;
 pub(super) mod context;
-pub(super) mod effects;
+pub(crate) mod effects;
 pub(super) mod guest;
 pub(super) mod hooks;
 pub(super) mod lookup;

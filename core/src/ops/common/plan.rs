@@ -101,6 +101,9 @@ pub struct Plan {
     /// The backup, instance or upload from which its instance is made. The calls name only files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Box<DataLocation>>,
+    /// The backups that it deletes from a remote. The call has only their IDs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pruned: Vec<DataLocation>,
 }
 
 /// An operation that a job submits, with the same user and reason.

@@ -21,6 +21,8 @@ pub struct Properties {
     /// Its children remove only what they have made, so nothing of theirs goes to the trash.
     pub is_scratch: bool,
     pub rescue: Option<Rescue>,
+    /// It does nothing but start a guest.
+    pub starts_guest: bool,
     /// A guest that is up keeps running while its primary node changes.
     pub moves_live: bool,
     /// That node may lack CPU features of the guest.
@@ -78,6 +80,12 @@ impl Op {
     /// Whether `global-pre.d` runs before it.
     pub fn asks_global_scripts(&self) -> bool {
         self.properties().global_guard != GlobalGuard::Skipped
+    }
+
+    /// Whether a dry run of it stands in for a later job of the same workflow.
+    pub fn is_check_of(&self, real: &Op) -> bool {
+        // The check of a reinstallation has a flag for the shutdown that it assumes.
+        self == real || matches!((self, real), (Op::InstanceReinstall(_), Op::InstanceReinstall(_)))
     }
 
     /// Whether it is an automatic restart.

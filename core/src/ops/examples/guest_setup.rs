@@ -29,6 +29,7 @@ pub fn image() -> OsImage {
             virtual_bytes: 16 << 20,
         },
         created_ms: 1,
+        captured_from: None,
     }
 }
 

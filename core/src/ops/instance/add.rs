@@ -1,6 +1,7 @@
 //! OP_INSTANCE_ADD: creates an instance with empty disks, from uploads, from an export, or as a clone.
 
 pub(crate) mod clone;
+mod existing;
 mod ganeti_export;
 pub(crate) mod import;
 mod law_examples;

@@ -166,6 +166,7 @@ impl Operation for InstanceStart {
         Properties {
             rescue: self.restart_generation.map(|_| Rescue::Restart),
             waives_policy: self.ignore_ipolicy,
+            starts_guest: true,
             ..Properties::default()
         }
     }

@@ -8,8 +8,8 @@ use crate::{
     ganeti::{SourceCluster, SourceInstance},
     names::{InstanceName, NodeName},
     ops::{
-        BackupPromote, ClusterReconcile, ExportContext, ImportSource, InstanceAdd, PendingNode, SiteRestore,
-        StandbyUpdate, SubmitContext,
+        BackupPromote, ClusterReconcile, ExportContext, ImportSource, InstanceAdd, PendingNode, RemotePrune,
+        SiteRestore, StandbyUpdate, SubmitContext,
     },
     storage::VolumeId,
 };
@@ -47,6 +47,8 @@ pub enum Inquiry<'a> {
     Offer(&'a mut StandbyUpdate),
     /// The backups on followed remotes that are newer than the standby instances.
     Promotion(&'a mut BackupPromote),
+    /// The backups that are to be deleted from a remote.
+    Pruning(&'a mut RemotePrune),
 }
 
 /// The parts of a [`SubmitContext`] that admission finds.

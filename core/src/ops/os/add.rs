@@ -121,6 +121,7 @@ impl Operation for OsAdd {
             source_sha256: self.source_sha256.clone(),
             created_ms: given.context.now_ms,
             project: owner.map(|it| it.uuid),
+            captured_from: None,
         })
     }
 

@@ -14,7 +14,7 @@ use crate::{
         common::{hooks, plan_parts},
         examples,
     },
-    os_image::{ImageContent, ImageFormat, OsImage, Sha256Hex},
+    os_image::{CapturedFrom, ImageContent, ImageFormat, OsImage, Sha256Hex},
 };
 
 const MIB: u64 = 1024 * 1024;
@@ -75,12 +75,16 @@ impl Operation for OsCapture {
         let full_mib = disk.size_mib + disk.size_mib / 1000 + 2;
         let file_mib =
             owner.and_then(|it| cluster.image_room_mib(it)).map_or(full_mib, |room| room.clamp(1, full_mib));
-        let sha256 = Sha256Hex::parse(&"0".repeat(64)).expect("it has 64 digits");
+        let source = CapturedFrom {
+            instance: instance.name.clone(),
+            uuid: instance.uuid,
+            tags: instance.tags.clone(),
+        };
         Ok(OsImage {
             uuid: plan_parts::fresh_uuid(given, plan_parts::OBJECT),
             name: self.name.clone(),
             content: ImageContent {
-                sha256,
+                sha256: Sha256Hex::unknown(),
                 format: ImageFormat::Qcow2,
                 file_bytes: file_mib * MIB,
                 virtual_bytes: disk.size_mib * MIB,
@@ -88,6 +92,7 @@ impl Operation for OsCapture {
             created_ms: given.context.now_ms,
             source_sha256: None,
             project: owner.map(|it| it.uuid),
+            captured_from: (!cluster.is_upgrading).then(|| Box::new(source)),
         })
     }
 
@@ -98,7 +103,7 @@ impl Operation for OsCapture {
             instance: instance.uuid,
             disk: disks[0].volume.clone(),
             // Nodes know no projects.
-            image: OsImage { project: None, ..image.clone() },
+            image: OsImage { project: None, captured_from: None, ..image.clone() },
         };
         let mut plan = plan_new(given.cluster, &instance.primary, capture, image);
         let users = self

@@ -40,6 +40,7 @@ impl DiskUpload {
             created_ms: context.now_ms,
             source_sha256: None,
             project: None,
+            captured_from: None,
         }
     }
 }

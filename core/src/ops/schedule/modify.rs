@@ -64,6 +64,7 @@ impl Operation for ScheduleModify {
     fn examples() -> Vec<(Cluster, SubmitContext, Self)> {
         let settings = ScheduleSettings {
             at: TimeOfDay::parse("23:30"),
+            instances: Some(vec![examples::instance_name("mail1")]),
             tags: Some(Vec::new()),
             keep_weekly: Some(0),
             ..ScheduleSettings::default()

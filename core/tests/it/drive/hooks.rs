@@ -18,6 +18,7 @@ fn script(name: &str, outcome: ScriptOutcome) -> ScriptResult {
         stderr: Captured::default(),
         notes: Vec::new(),
         same_as: None,
+        origin: None,
     }
 }
 
@@ -41,7 +42,12 @@ impl Drive {
         self.hook_runs.push(call.clone());
         let fault = self.faults.hooks.get(&(call.node.clone(), call.phase)).copied();
         let outcome = match fault {
-            _ if self.ended.contains(&call.id.job) && !call.id.tells_of_end() => ScriptOutcome::Ended,
+            _ if self.ended.contains(&call.id.job)
+                && !call.id.tells_of_end()
+                && call.id.step != CallStep::Effects =>
+            {
+                ScriptOutcome::Ended
+            }
             Some(HookFault::Deny) => ScriptOutcome::Failed { code: 1 },
             Some(HookFault::CannotRun | HookFault::Unreachable | HookFault::LostOnce) | None => {
                 ScriptOutcome::Passed

@@ -163,10 +163,9 @@ fn try_second_run(seed: u64, rehearsal: &mut Rehearsal<Machine>, counts: &mut Co
 mod labs {
     use super::*;
 
-    #[test]
-    fn no_difference_is_missed_and_none_is_made_up() {
+    fn try_seeds(seeds: std::ops::Range<u64>) -> Counts {
         let mut counts = Counts::default();
-        for seed in crate::seeds::halves(0, SEEDS).into_iter().flatten() {
+        for seed in seeds {
             let mut random = Random(seed);
             let ground = random.ground();
             let programs = (0..2 + random.below(4)).map(|_| random.program(2)).collect();
@@ -175,8 +174,14 @@ mod labs {
             try_second_run(seed, &mut rehearsal, &mut counts);
             counts.runs += rehearsal.scratch().runs_total();
         }
-        println!("{SEEDS} sets of programs: {counts:?}");
-        assert!(counts.with_difference > 500, "enough of them matter: {counts:?}");
+        counts
+    }
+
+    #[test]
+    fn no_difference_is_missed_and_none_is_made_up() {
+        let [counts, _] = crate::seeds::halves(0, SEEDS).map(try_seeds);
+        println!("{} fixed sets of programs: {counts:?}", SEEDS / 2);
+        assert!(counts.with_difference > 250, "enough of them matter: {counts:?}");
         assert!(counts.repaired_later * 50 < counts.with_difference, "{counts:?}");
     }
 }

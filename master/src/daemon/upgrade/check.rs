@@ -1,5 +1,6 @@
 //! Checks that a master could start from a set of records, before a migration or a restore changes anything.
 
+use muster_core::hooks::HookOrigins;
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
@@ -26,6 +27,7 @@ pub(crate) fn check_records(records: &Records) -> Result<(), ClusterRecordError>
     }
     check::<QueueState>(records, keys::QUEUE)?;
     check::<HookSetRecord>(records, keys::HOOK_SET)?;
+    check::<HookOrigins>(records, keys::HOOK_ORIGINS)?;
     check::<ClusterKeys>(records, keys::CLUSTER_KEYS)?;
     check::<StoredFacts>(records, keys::HOST_FACTS)?;
     check::<Timer>(records, keys::WATCHER_PAUSE)?;

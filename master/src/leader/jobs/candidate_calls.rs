@@ -92,6 +92,8 @@ pub(crate) async fn hand_over(term: &LeaderState, to: &NodeName) -> Result<Outpu
     if to == term.handle.nodes.local().name() {
         return Ok(Output::default());
     }
+    // This host may be switched off as soon as the role has moved.
+    term.hook_copies.sync().await;
     term.candidate.hand_over(to).await.map_err(|error| error_chain(&error))?;
     // This process ends before that.
     sleep(TAKE_OVER_LIMIT).await;

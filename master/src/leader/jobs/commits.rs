@@ -111,6 +111,7 @@ pub(crate) async fn follow(master: &Master, touched: &BTreeSet<ConfigPart>, is_n
     accept_renewals(term, touched.iter().filter_map(ConfigPart::node));
     if touched.iter().any(|part| matches!(part, ConfigPart::All | ConfigPart::Node(_))) {
         follow_candidates(term, &cluster);
+        term.hook_copies.wake();
     }
     if is_news {
         let serial = Env::new().set("CONFIG_SERIAL", cluster.serial.to_string());
@@ -134,9 +135,10 @@ pub(crate) fn delete(term: &LeaderState, deletes: Vec<String>) {
 /// The cluster is gone: there is nothing to be served but the end of its last job, and the local socket.
 fn leave(master: &Master) {
     let term = &master.term;
-    delete(term, vec![keys::HOOK_SET.to_owned()]);
+    delete(term, vec![keys::HOOK_SET.to_owned(), keys::HOOK_ORIGINS.to_owned()]);
     term.enrolment.clear();
     term.hook_sets.clear();
+    term.hook_copies.clear();
     term.host_facts.clear();
     term.watcher.clear();
     term.recovery.clear();

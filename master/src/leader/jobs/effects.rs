@@ -20,7 +20,7 @@ use tokio::{runtime::Handle, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::{admission, allocator, master_calls};
+use super::{admission, allocator, effect_hooks, master_calls};
 use crate::{
     driver::{hook_progress::HookUpdate, view::Progress},
     leader::{cluster_handle::ClusterHandle, events::event_hooks, offsite, state::LeaderState},
@@ -101,6 +101,11 @@ impl Effects {
             Effect::GrantPermits { node, permits } => drop(self.runtime.spawn(grant(handle, node, permits))),
             Effect::Redeliver { job_uuid, call } => {
                 drop(self.runtime.spawn(redeliver(handle, job_uuid, *call)))
+            }
+            Effect::RunEffectHooks { job_uuid, call } => {
+                let (id, node) = (call.id, call.node.clone());
+                let run = RunHooks::of(wire_id_with(job_uuid, &id), *call);
+                self.runtime.spawn(effect_hooks::run(handle, id, node, run));
             }
             Effect::Execute { id, call } => drop(self.runtime.spawn(execute(term, own_calls, id, call))),
             Effect::ExecuteAfter { id, call, job, calls } => {
@@ -183,13 +188,30 @@ async fn run_hooks(handle: ClusterHandle, ends: Arc<Semaphore>, call: HooksCall)
         })
     };
     tokio::select! {
-        report = handle.nodes.run_hooks(&node, &run, Some(&on_news)) => {
+        report = run_with_copies(&handle, &node, &run, &on_news) => {
             on_news(HookUpdate::Over(&report));
             handle.answer(Input::HooksAnswered(id, report)).await;
         }
         // Its nodes are told so: no script may begin afterwards, by a connection that was waited for until now.
         () = job_is(&handle, id.job, |job| job.over() || job.is_ending()) => {}
     }
+}
+
+/// Runs a phase on a node. A new master's node may have begun the job's pre scripts for the old master, and so without
+/// the copies. It repeats that answer, and must then run the directory again under another call ID (hook rule C2).
+async fn run_with_copies(
+    handle: &ClusterHandle,
+    node: &NodeName,
+    run: &RunHooks,
+    on_news: &OnHookUpdate,
+) -> NodeReport {
+    let report = handle.nodes.run_hooks(node, run, Some(on_news)).await;
+    let is_taken_over = handle.view.job(run.job).is_some_and(|view| view.job.masters.len() > 1);
+    if !is_taken_over || !handle.nodes.has_left_out_copies(run, &report) {
+        return report;
+    }
+    let again = RunHooks { call_id: format!("{}/copies", run.call_id), ..run.clone() };
+    handle.nodes.run_hooks(node, &again, Some(on_news)).await
 }
 
 /// Tells a node of a job's end. The master's own is tried again: a host that starts may have its master ready before its

@@ -5,6 +5,7 @@ mod allocator;
 mod candidate_calls;
 pub(crate) mod commits;
 pub mod driver_thread;
+mod effect_hooks;
 mod effects;
 pub(crate) mod election_job;
 mod master_calls;

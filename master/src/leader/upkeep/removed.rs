@@ -123,7 +123,7 @@ impl Deleter {
             .await?;
         let expired = term.upkeep.removed.get().expired(remote.uuid, retention_ms, running_ms);
         let forget = removed.iter().filter(|it| expired.contains(&it.owner)).map(|it| it.id);
-        let op = RemotePrune { name: remote.name.clone(), forget: forget.take(FORGET_MAX).collect() };
+        let op = RemotePrune::new(remote.name.clone(), forget.take(FORGET_MAX).collect());
         if !op.forget.is_empty()
             && cluster.defaults.upkeep().delete_removed_backups_after.0 == Some(retention_ms)
         {

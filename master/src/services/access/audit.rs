@@ -101,7 +101,7 @@ impl Drop for Pending {
     }
 }
 
-fn add_detail(entry: &mut Entry, text: &str) {
+pub(super) fn add_detail(entry: &mut Entry, text: &str) {
     entry.detail.extend([if entry.detail.is_empty() { "" } else { "; " }, text]);
 }
 

@@ -13,13 +13,17 @@ use muster_core::{
     model::Cluster,
     names::NodeName,
     ops::RequiredRole,
+    text::clipped,
 };
 use muster_host::lock;
-use muster_proto::transport::refusal_status;
+use muster_proto::{convert::effects::Audience, transport::refusal_status};
 use tonic::{Request, Status};
 use uuid::Uuid;
 
-use super::authenticate::{Direct, authenticate, gateway};
+use super::{
+    audit::add_detail,
+    authenticate::{Direct, authenticate, gateway},
+};
 use crate::{
     candidate::origin::{Claim, Origin, Sender},
     leader::state::LeaderState,
@@ -28,6 +32,8 @@ use crate::{
 
 /// An open stream notices a revocation within this time.
 const RECHECK_PERIOD: Duration = Duration::from_millis(500);
+/// The rest of an entry's detail is for the request, and for the words of a denial.
+const AUDITED_REASON_CHARS_MAX: usize = 200;
 
 pub(crate) struct ClientRequest {
     pub(super) term: Arc<LeaderState>,
@@ -121,9 +127,37 @@ impl ClientRequest {
             || (job.row.required_role == RequiredRole::Owner && is_own())
     }
 
+    /// Returns which parts of effects the caller may read.
+    pub(crate) fn audience(&self) -> Audience {
+        match self.who.rights.cluster {
+            Some(ClientRole::Admin) => Audience::Admin,
+            Some(ClientRole::Operator) => Audience::Operator,
+            Some(ClientRole::Reader) => Audience::Reader,
+            None => {
+                let mut names = BTreeSet::new();
+                if let Some(cluster) = self.term.handle.view.cluster() {
+                    names.extend(
+                        cluster.projects_of(&self.who.rights).map(|project| project.name.to_string()),
+                    );
+                }
+                Audience::Member(names)
+            }
+        }
+    }
+
     /// Adds to the call's entry in the audit trail.
     pub(crate) fn audit(&self, change: impl FnOnce(&mut Entry)) {
         change(&mut lock(&self.entry));
+    }
+
+    /// Appends the reason that the caller has given to the detail of the call's entry.
+    pub(crate) fn audit_reason(&self, reason: &str) {
+        if !reason.is_empty() {
+            add_detail(
+                &mut lock(&self.entry),
+                &format!("reason: {}", clipped(reason, AUDITED_REASON_CHARS_MAX)),
+            );
+        }
     }
 
     /// Returns once the caller has lost its credential or any of its rights, or `holds` is false.

@@ -2,6 +2,7 @@
 
 use muster_core::{access::Caller, engine::DirectChange, hooks::NodeAnswer, text::visible_line};
 use muster_host::wall_clock_ms;
+use muster_proto::transport::denied_by_hooks;
 use tokio::sync::Semaphore;
 use tonic::Status;
 use uuid::Uuid;
@@ -62,8 +63,6 @@ pub(crate) async fn ask_as(
     if verdict.objections.is_empty() {
         return Ok(());
     }
-    Err(Status::permission_denied(failed(&format!(
-        "denied by hooks on {}",
-        denial_text(&verdict.objections)
-    ))))
+    let why = format!("denied by hooks on {}", denial_text(&verdict.objections));
+    Err(denied_by_hooks(failed(&why), &verdict.objections))
 }

@@ -13,6 +13,7 @@ use muster_core::{
     ops::{CONSOLE_PREFIX, console_env},
     text::{clipped, visible_line},
 };
+use muster_proto::transport::denied_by_hooks;
 use tokio::sync::Semaphore;
 use tonic::Status;
 use uuid::Uuid;
@@ -37,6 +38,7 @@ pub(crate) async fn ask(
     instance: &Instance,
     caller: &Caller,
     kind: &'static str,
+    reason: &str,
 ) -> Result<(), Status> {
     let failed = |why: &str| format!("cannot open the {kind} of {}: {why}", instance.name);
     let permit = RUNS.try_acquire().map_err(|_| {
@@ -48,7 +50,7 @@ pub(crate) async fn ask(
         job: NO_JOB,
         phase: HookPhase::Pre,
         prefix: CONSOLE_PREFIX.to_owned(),
-        env: console_env(cluster, instance, caller, kind),
+        env: console_env(cluster, instance, caller, kind, reason),
         policy: HookPolicy { defer: false, ..cluster.hooks.of(&directory) },
         probe: false,
         global: None,
@@ -74,7 +76,7 @@ pub(crate) async fn ask(
     }
     if !verdict.objections.is_empty() {
         let why = format!("denied by {directory} on {}", denial_text(&verdict.objections));
-        return Err(Status::permission_denied(failed(&why)));
+        return Err(denied_by_hooks(failed(&why), &verdict.objections));
     }
     verdict.master_unasked.map_or(Ok(()), |why| Err(Status::failed_precondition(failed(&why))))
 }
@@ -116,7 +118,11 @@ fn objection_text(objection: &Objection) -> String {
     if let Some(script) = &objection.script {
         let output = format!("{} {}", script.stderr.text(), script.stdout.text());
         let output = Vec::from_iter(output.split_whitespace()).join(" ");
-        parts.extend([script.name.clone(), script.outcome.text(), clipped(&output, OUTPUT_CHARS_MAX)]);
+        let name = match &script.origin {
+            Some(origin) => format!("{} (copy from {origin})", script.name),
+            None => script.name.clone(),
+        };
+        parts.extend([name, script.outcome.text(), clipped(&output, OUTPUT_CHARS_MAX)]);
     }
     parts.extend(objection.reason.clone());
     parts.retain(|part| !part.is_empty());

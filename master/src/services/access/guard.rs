@@ -11,7 +11,7 @@ use muster_core::{
 };
 use muster_host::lock;
 use muster_proto::transport::{
-    LOCAL_ROLES, Roles, accept_token, is_for_clients, purpose, roles_for, with_reason,
+    LOCAL_ROLES, Roles, accept_token, is_for_clients, is_standard, purpose, roles_for,
 };
 use tonic::{
     Code, Status,
@@ -64,7 +64,7 @@ async fn answer(
     mut request: http::Request<AxumBody>,
 ) -> Result<http::Response<Body>, Infallible> {
     let path = request.uri().path();
-    if !is_for_clients(path) {
+    if !is_for_clients(path) && !is_standard(path) {
         return routes.oneshot(request).await;
     }
     let entry = Arc::new(Mutex::new(Entry { action: method(path).to_owned(), ..Entry::default() }));
@@ -77,7 +77,7 @@ async fn answer(
         Err(refusal) => refusal.into_http(),
     };
     pending.finish(Status::from_header_map(response.headers()).filter(|it| it.code() != Code::Ok)).await;
-    Ok(with_reason(response))
+    Ok(response)
 }
 
 fn admit(
@@ -103,6 +103,8 @@ fn check_method(who: &Principal, path: &str) -> Result<(), Status> {
     }
     let need = match roles_for(path).unwrap_or(Roles::ADMIN).need() {
         None => return Ok(()),
+        // Health and reflection say nothing of the cluster, so any valid token will do.
+        Some(_) if is_standard(path) => return Ok(()),
         // Readers change their own tokens and password too. The operation decides.
         Some(_) if who.has_session && method(path) == "Submit" => Need::Somewhere(ClientRole::Reader),
         Some(need) => need,

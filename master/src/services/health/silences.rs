@@ -1,17 +1,20 @@
 //! Adds and removes silences. They are not jobs, so they work while the queue is paused, but they ask the guards.
 
+use std::collections::BTreeMap;
+
 use muster_core::{
     engine::DirectChange,
     hooks::timestamp,
     model::Cluster,
     names::{self, InstanceName},
-    ops::{EffectKind, JobEffect},
+    ops::{EffectKind, JobEffect, ObjectChange},
     problems::Silence,
     text::{duration, visible_line},
     verify::VerifyCode,
 };
 use muster_host::wall_clock_ms;
-use muster_proto::v1;
+use muster_proto::{convert::operation, v1};
+use serde_json::json;
 use tonic::Status;
 
 use crate::{
@@ -88,7 +91,8 @@ pub(super) async fn add(
 ) -> Result<v1::Silence, Status> {
     let cluster = term.handle.cluster()?;
     let new = parse(term, &cluster, request).map_err(Status::invalid_argument)?;
-    change_hooks::ask(call, &described("OP_SILENCE_ADD", "add", to_wire(&cluster, &new))).await?;
+    call.audit_reason(&new.reason);
+    change_hooks::ask(call, &described(true, to_wire(&cluster, &new), &new.reason)).await?;
     let change = |Silences { last_id, all }: &mut Silences| {
         let is_same = |it: &Silence| {
             (it.code, &it.object_type, it.instance) == (new.code, &new.object_type, new.instance)
@@ -106,41 +110,53 @@ pub(super) async fn add(
     term.problems.silences.update(&term.handle, change).await
 }
 
-pub(super) async fn remove(term: &LeaderState, call: &ClientRequest, id: u64) -> Result<v1::Silence, Status> {
+pub(super) async fn remove(
+    term: &LeaderState,
+    call: &ClientRequest,
+    request: v1::RemoveSilenceRequest,
+) -> Result<v1::Silence, Status> {
+    let (id, reason) = (request.id, operation::reason(request.reason)?);
+    call.audit_reason(&reason);
     let cluster = term.handle.cluster()?;
     let find = |all: &[Silence]| {
         let index = all.iter().position(|it| it.id == id && it.until_ms > wall_clock_ms());
         index.ok_or_else(|| Status::not_found(format!("there is no silence {id}")))
     };
     let known = term.problems.silences.get().all.clone();
-    change_hooks::ask(
-        call,
-        &described("OP_SILENCE_REMOVE", "remove", to_wire(&cluster, &known[find(&known)?])),
-    )
-    .await?;
+    let silence = to_wire(&cluster, &known[find(&known)?]);
+    change_hooks::ask(call, &described(false, silence, &reason)).await?;
     let change = |Silences { all, .. }: &mut Silences| {
         let index = find(all)?;
-        Ok(audited(call, to_wire(&cluster, &all.remove(index))))
+        let removed = audited(call, to_wire(&cluster, &all.remove(index)));
+        call.audit_reason(&reason);
+        Ok(removed)
     };
     term.problems.silences.update(&term.handle, change).await
 }
 
 /// Describes a change for the guards.
-fn described(op_id: &'static str, verb: &str, silence: v1::Silence) -> DirectChange {
-    let v1::Silence { code, object_type, object, until_ms, reason, .. } = silence;
+fn described(is_new: bool, silence: v1::Silence, reason: &str) -> DirectChange {
+    let v1::Silence { code, object_type, object, until_ms, .. } = silence;
     let request = [
         ("code", code),
         ("object_type", object_type),
         ("object", object.clone()),
         ("until", timestamp(until_ms)),
     ];
+    let state = json!(BTreeMap::from(request.clone()));
+    let (op_id, verb, before, after) = match is_new {
+        true => ("OP_SILENCE_ADD", "add", None, Some(state)),
+        false => ("OP_SILENCE_REMOVE", "remove", Some(state), None),
+    };
+    let change = ObjectChange { r#type: "silence", name: String::new(), before, after };
+    let effect = JobEffect::of_object(EffectKind::ChangeCluster, change);
     DirectChange {
         op_id,
         target: object,
         project: None,
         request: request.map(|(name, value)| (name.to_owned(), value)).into(),
-        reason,
-        effects: vec![JobEffect::new(EffectKind::ChangeCluster, format!("{verb} a silence"))],
+        reason: reason.to_owned(),
+        effects: vec![JobEffect { text: format!("{verb} a silence"), ..effect }],
     }
 }
 

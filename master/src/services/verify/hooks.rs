@@ -29,6 +29,19 @@ fn is_meant_as_script(name: &str) -> bool {
     !is_note && !name.contains(".dpkg-") && !LEFT_BEHIND.iter().any(|end| name.ends_with(end))
 }
 
+/// Takes the copies out of a listing. They have their own checks, and their originals get those of this module.
+pub(super) fn without_copies(mut hooks: v1::NodeHooks) -> v1::NodeHooks {
+    let Some(list) = &mut hooks.hooks else { return hooks };
+    list.directories.retain_mut(|directory| {
+        let had_scripts = !directory.scripts.is_empty();
+        directory.scripts.retain(|script| script.copy.is_none());
+        let had_only_copies = had_scripts && directory.scripts.is_empty() && directory.skipped.is_empty();
+        !had_only_copies || directory.r#unsafe
+    });
+    hooks.unused.retain(|unused| list.directories.iter().any(|directory| directory.name == unused.name));
+    hooks
+}
+
 pub(super) fn hooks_findings(hooks: &v1::NodeHooks, findings: &mut Findings) {
     let node = &hooks.node;
     if let Some(why) = &hooks.not_reached {

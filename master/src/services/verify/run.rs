@@ -9,7 +9,7 @@ use tonic::Status;
 use super::{
     exports::ExportReports,
     hook_sets::hook_set_findings,
-    hooks::{hooks_findings, recovery_findings},
+    hooks::{hooks_findings, recovery_findings, without_copies},
     secure_boot::SecureBootReports,
 };
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
             loss_rehearsal::blocking_guards,
             volumes::PoolReports,
         },
-        hosts::hookset,
+        hosts::{hook_copies, hookset},
         state::LeaderState,
     },
     services::{images::image_findings, query::node_hooks},
@@ -47,6 +47,7 @@ pub(super) async fn examine(term: &LeaderState) -> Result<Examined, Status> {
     term.forget_old_keys().await;
     let reached: BTreeSet<_> =
         live.into_iter().filter(|(_, answer)| answer.is_ok()).map(|(name, _)| name).collect();
+    let copies = hook_copies::check(&term.hook_copies, &before, &reached).await;
     let asked = online.iter().filter(|node| reached.contains(&node.name));
     let hooks = futures::future::join_all(asked.map(|node| node_hooks(&term.handle, node))).await;
     let sets = hookset::compare(&term.hook_sets, &before, Some(&reached)).await;
@@ -72,10 +73,12 @@ pub(super) async fn examine(term: &LeaderState) -> Result<Examined, Status> {
     exports.findings(&term.handle, &cluster, &busy, &mut findings);
     term.lost_volumes.update(pools.verdicts(|volume| busy.has_file(volume)), &cluster);
     pools.findings(&cluster, &busy, &mut findings);
-    for hooks in &hooks {
-        hooks_findings(hooks, &mut findings);
+    for hooks in hooks {
+        hooks_findings(&without_copies(hooks), &mut findings);
     }
+    findings.all.extend(copies.findings);
     let mut advice = advice(term, &cluster, &running);
+    advice.extend(copies.advice);
     advice.extend(recovery_findings(rehearsed, &mut findings));
     advice.extend(secure_boot.findings(&cluster, &mut findings));
     advice.extend(upkeep::advice(&cluster));

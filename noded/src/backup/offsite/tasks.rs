@@ -54,7 +54,7 @@ pub(in crate::backup) fn perform(
             }
             output.dropped_uploads = catalog.lost(uploads).iter().map(|it| it.owner).collect();
         }
-        RemoteTask::Prune { cluster, retention, forget, now_ms, claim, uploads } => {
+        RemoteTask::Prune { cluster, retention, forget, only, now_ms, claim, uploads } => {
             let catalog = restic.complete_catalog()?;
             catalog.require_writer(*cluster, *claim).map_err(BackupError::Refused)?;
             if !forget.is_empty() {
@@ -70,7 +70,10 @@ pub(in crate::backup) fn perform(
             catalog
                 .require_uploads(uploads)
                 .map_err(|why| BackupError::Refused(format!("{why}; {LOSS_ADVICE}")))?;
-            let expired = catalog.expired(*cluster, *retention, uploads);
+            let mut expired = catalog.expired(*cluster, *retention, uploads);
+            if let Some(only) = only {
+                expired.retain(|id| only.contains(id));
+            }
             if !expired.is_empty() {
                 // It has no limit, because restores wait for a prune.
                 restic.check(false, 0)?;

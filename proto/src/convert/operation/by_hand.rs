@@ -8,7 +8,7 @@ use muster_core::{
     node_access::NodeAccessChange,
     ops::{
         Change, ClientCertificateSign, ClusterInit, ClusterModify, DefaultsChange, DisksRecreate,
-        NetworkConnect, NetworkModify, OnErrorChange,
+        HookLimitsChange, NetworkConnect, NetworkModify, OnErrorChange,
     },
     params::{NicParams, ParamSet},
 };
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     convert::{
-        hook_policy::limits_change,
+        hook_policy::{limits_change, modes},
         hooks::{HookWireError, version_from_wire, version_to_wire},
     },
     v1,
@@ -118,6 +118,18 @@ impl Message for muster_core::ops::SiteRestore {
     }
 }
 
+impl Message for muster_core::ops::RemotePrune {
+    type Wire = v1::RemotePrune;
+
+    fn read(wire: Self::Wire) -> Result<Self, WireError> {
+        Ok(Self::new(Field::read("name", wire.name)?, Field::read("forget", wire.forget)?))
+    }
+
+    fn write(self) -> Self::Wire {
+        v1::RemotePrune { name: self.name.write(), forget: self.forget.write() }
+    }
+}
+
 impl Message for ClusterInit {
     type Wire = v1::ClusterInit;
     fn read(wire: v1::ClusterInit) -> Result<Self, WireError> {
@@ -205,7 +217,10 @@ impl Message for ClusterModify {
                 Some("") => Some(Change::Clear),
                 Some(ip) => Some(Change::Set(master_ip(ip)?)),
             },
-            hook_limits: limits_change(&hooks, &wire.hook_policy).map_err(known("hook_policy"))?,
+            hook_limits: HookLimitsChange {
+                modes: modes(&wire.hook_modes).map_err(known("hook_modes"))?,
+                ..limits_change(&hooks, &wire.hook_policy).map_err(known("hook_policy"))?
+            },
             allowed: NodeAccessChange {
                 allow_commands: fields::all_parsed("allow_commands", &wire.allow_commands)?,
                 disallow_commands: fields::all_parsed("disallow_commands", &wire.disallow_commands)?,
@@ -252,6 +267,12 @@ impl Message for ClusterModify {
                 Change::Set(ip) => ip.to_string(),
                 Change::Clear => String::new(),
             }),
+            hook_modes: op
+                .hook_limits
+                .modes
+                .into_iter()
+                .map(|it| v1::HookMode { script: it.script, mode: it.mode.into() })
+                .collect(),
             hook_policy: op.hook_limits.directories.into_iter().map(Into::into).collect(),
             allow_commands: fields::all_texts(op.allowed.allow_commands),
             disallow_commands: fields::all_texts(op.allowed.disallow_commands),

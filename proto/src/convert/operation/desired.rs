@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     convert::message::{read_list, write_list},
+    transport::cause_info,
     v1,
 };
 
@@ -365,9 +366,14 @@ pub fn plan(mut op: Op, plan: ChangePlan) -> v1::ChangePlan {
         restarts,
         destroys_data,
         warnings: plan.steps.into_iter().flat_map(|step| step.warnings).collect(),
-        refusal: plan
-            .refusal
-            .map(|why| v1::PlanRefusal { cause: Some(op.cause_of(&why).into()), message: why.message }),
+        refusal: plan.refusal.map(|why| {
+            let cause = op.cause_of(&why);
+            v1::PlanRefusal {
+                info: Some(cause_info(&cause)),
+                cause: Some(cause.into()),
+                message: why.message,
+            }
+        }),
         submit: Some(v1::SubmitRequest { operation: Some(op.into()), precondition, ..Default::default() }),
         ..Default::default()
     }

@@ -358,7 +358,7 @@ impl Lab for Simulated {
                 let backup = BackupChoice { id: Some(id), ..BackupChoice::default() };
                 ops::BackupDrill { backup, ..ops::BackupDrill::new(instance_name(&name)) }.into()
             }
-            Command::Prune => ops::RemotePrune { name: remote, forget: Vec::new() }.into(),
+            Command::Prune => ops::RemotePrune::new(remote, Vec::new()).into(),
             Command::Check { accepts_loss } => {
                 ops::RemoteCheck { name: remote, read_data: false, accept_loss: accepts_loss }.into()
             }

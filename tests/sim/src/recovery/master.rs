@@ -174,6 +174,7 @@ impl World {
             match effect {
                 Effect::Admit { job, op, .. } => self.input(Input::Admitted(job, Ok(Admitted::as_is(*op)))),
                 Effect::RunHooks(call) => self.leader.hooks.push(*call),
+                Effect::RunEffectHooks { call, .. } => self.input(call.without_scripts()),
                 Effect::Execute { id, call }
                 | Effect::ExecuteAfter { id, call, .. }
                 | Effect::StopCall { id, call } => {

@@ -24,6 +24,7 @@ const NAME: &str = "muster-bench";
 /// The directories that it puts scripts into.
 const ONE: &str = "instance-modify-pre.d";
 const MANY: &str = "node-remove-pre.d";
+pub(crate) const AUDITED: &str = "effect-create-pre.d";
 
 /// Removes the scripts of this run and of one that was killed.
 pub(crate) fn remove_scripts(layout: &Layout) -> Result<(), Failure> {
@@ -32,7 +33,7 @@ pub(crate) fn remove_scripts(layout: &Layout) -> Result<(), Failure> {
         if !hooks.is_dir() {
             return Ok(());
         }
-        for folder in [ONE, MANY] {
+        for folder in [ONE, MANY, AUDITED] {
             let Ok(entries) = fs::read_dir(hooks.join(folder)) else { continue };
             for entry in entries {
                 let path = entry?.path();
@@ -46,7 +47,13 @@ pub(crate) fn remove_scripts(layout: &Layout) -> Result<(), Failure> {
 }
 
 /// Puts as many programs into a hook directory; that directory.
-fn put(layout: &Layout, node: u32, folder: &str, program: &Path, count: u32) -> Result<PathBuf, Failure> {
+pub(crate) fn put(
+    layout: &Layout,
+    node: u32,
+    folder: &str,
+    program: &Path,
+    count: u32,
+) -> Result<PathBuf, Failure> {
     let folder = layout.node(node).join("hooks").join(folder);
     fs::create_dir_all(&folder)?;
     for number in 0..count {

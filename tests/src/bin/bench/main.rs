@@ -9,6 +9,7 @@
 //! In the end, and before it begins, it removes them and archives its jobs, those of an earlier run that was killed too: one run
 //! at a time. Compare figures of one machine and one run only. docs/reference/performance.md says what they mean.
 
+mod audit;
 mod beside;
 mod client;
 mod console;
@@ -85,6 +86,10 @@ struct Arguments {
     /// Only measure the idle master, and the time until a problem hook learns of a dead node
     #[arg(long, conflicts_with_all = ["connections", "browsers", "hostile", "instances", "restarts", "disks", "many_nodes", "console"])]
     problems: bool,
+    /// Only measure an audit of so many instances, and a job during one; needs root and jq
+    #[arg(long, value_name = "INSTANCES", value_parser = value_parser!(u32).range(1..=60_000))]
+    #[arg(conflicts_with_all = ["connections", "browsers", "hostile", "instances", "restarts", "disks", "many_nodes", "console", "problems"])]
+    audit: Option<u32>,
     /// Only fill a new cluster with so many projects of 100 instances and the baseline with as many instances, and compare them
     #[arg(long, requires = "baseline", value_parser = value_parser!(u32).range(1..=500))]
     projects: Option<u32>,
@@ -173,6 +178,9 @@ async fn measure(
     if let Some(load) = connections.or(browsers) {
         client.job(client::add(0, "node1")).await?;
         return web::measure(layout, client, load, arguments.jobs, figures).await;
+    }
+    if let Some(instances) = arguments.audit {
+        return audit::measure(layout, client, instances, arguments.rounds, figures).await;
     }
     if let Some(seconds) = arguments.hostile {
         return hostile::measure(layout, client, seconds, arguments.clients, figures).await;

@@ -41,6 +41,7 @@ const FIELDS: &[Field] = &[
     ),
     row(&[TEMPLATE, PRIMARY]),
     optional("no_start", "Do not start the instance", "", Kind::Switch),
+    optional("reason", "Reason", "Stored with the job and passed to hook scripts", Kind::Text),
 ];
 
 fn require_admin(visit: &PageRequest) -> Result<(), Refusal> {
@@ -142,7 +143,7 @@ async fn plan(
 /// Finds a taken name, a lack of room or a hook's denial before the disks are sent.
 async fn try_blank(form: &PageRequest, instance: v1::InstanceAdd) -> Result<(), Refusal> {
     let blank = Operation::InstanceAdd(v1::InstanceAdd { awaits_uploads: true, ..instance });
-    let job = v1::SubmitRequest { dry_run: true, ..request(blank, "", secret()?) };
+    let job = v1::SubmitRequest { dry_run: true, ..request(blank, form.value("reason"), secret()?) };
     let id = muster_client::submit(&form.data.master, job, |_| {}).await?;
     let job = muster_client::follow(&form.data.master, id, |_| Ok::<_, Error>(())).await?;
     job.error.map_or(Ok(()), |error| Err(Refusal::bad(error.message)))
@@ -175,7 +176,8 @@ pub(crate) async fn import(
             };
             let uploads = form.words("uploads").into_iter().map(parse).collect::<Result<_, _>>()?;
             let add = Operation::InstanceAdd(plan(form, body, uploads).await?.instance.unwrap_or_default());
-            json!({ "job": muster_client::submit(&form.data.master, request(add, "", secret()?), |_| {}).await? })
+            let job = request(add, form.value("reason"), secret()?);
+            json!({ "job": muster_client::submit(&form.data.master, job, |_| {}).await? })
         }
         other => return Err(Refusal::bad(format!("the step {other:?} is none of plan, disk and create"))),
     };

@@ -25,16 +25,16 @@ pub(super) async fn silence(visit: &PageRequest) -> Result<Response<Body>, Refus
 
 pub(super) async fn unsilence(visit: &PageRequest) -> Result<Response<Body>, Refusal> {
     let id = visit.number("id")?.ok_or_else(|| Refusal::bad("id is missing"))?;
-    answer(visit.data.master.health().remove_silence(RemoveSilenceRequest { id })).await.map_err(outdated)?;
+    let request = RemoveSilenceRequest { id, reason: visit.value("reason").to_owned() };
+    answer(visit.data.master.health().remove_silence(request)).await.map_err(outdated)?;
     Ok(redirect(Tab::PROBLEMS.path, None))
 }
 
 pub(super) async fn test_target(visit: &PageRequest) -> Result<Response<Body>, Refusal> {
     let name = visit.value("name");
-    let tested = answer(
-        visit.data.master.notifications().test_target(TargetRequest { name: name.to_owned(), large: false }),
-    )
-    .await;
+    let request =
+        TargetRequest { name: name.to_owned(), large: false, reason: visit.value("reason").to_owned() };
+    let tested = answer(visit.data.master.notifications().test_target(request)).await;
     let (status, result) = match tested.map_err(outdated) {
         Ok(_) => (StatusCode::OK, html! { p .notice { "The target accepted the test message." } }),
         Err(refusal) => (refusal.status, error(&refusal.explain)),

@@ -7,7 +7,7 @@ use maud::{Html, html};
 use muster_client::{answer, words::text::captured};
 use muster_host::hex_of;
 use muster_proto::v1::{
-    self, CancelJobRequest, EndSessionsRequest, ErrorKind, Job, JobStatus, RetryJobRequest,
+    self, CancelJobRequest, DecideJobRequest, EndSessionsRequest, ErrorKind, Job, JobStatus, RetryJobRequest,
     SetWatcherRequest, operation::Operation,
 };
 use sha2::{Digest, Sha256};
@@ -54,6 +54,17 @@ pub(crate) async fn submit(
         ["jobs", id, "retry"] => {
             let id = visit.data.job(id).await?.id;
             answer(master.jobs().retry_job(RetryJobRequest { id })).await?;
+            Ok(to_job(id))
+        }
+        ["jobs", id, "approval"] => {
+            let id = visit.data.job(id).await?.id;
+            let request = DecideJobRequest {
+                id,
+                approve: visit.switch("approve"),
+                reason: visit.value("reason").to_owned(),
+                digest: Some(visit.value("digest").to_owned()),
+            };
+            answer(master.jobs().decide_job(request)).await?;
             Ok(to_job(id))
         }
         ["watcher"] => {

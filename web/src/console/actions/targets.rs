@@ -20,6 +20,7 @@ use crate::{
 pub(crate) const PATH: &str = "/console/target";
 
 const URL: Field = optional("url", "URL", "", Kind::Text);
+const REASON: Field = optional("reason", "Reason", "Passed to hook scripts", Kind::Text);
 const SEVERITY: Field = row(&[
     optional("severity", "Lowest severity", "\"warning\" or \"error\"", Kind::Text),
     optional("projects", "Projects", "Optional: only their problems", Kind::Text),
@@ -73,6 +74,7 @@ pub(crate) fn page(visit: &PageRequest, wrong: Option<&str>) -> Result<Page, Ref
         form .card method="post" action=(PATH) {
             @for name in ["kind", "exists"] { input type="hidden" name=(name) value=(visit.value(name)); }
             @for field in [&name].into_iter().chain(fields(kind)?) { (field.render(visit, &Placeholders::new())) }
+            (REASON.render(visit, &Placeholders::new()))
             div .actions { button .primary { "Save" } a .button href=(Tab::NOTIFICATIONS.path) { "Back" } }
         }
     };
@@ -87,6 +89,7 @@ pub(super) async fn set(visit: &PageRequest) -> Result<Response<Body>, Refusal> 
         settings: entered
             .filter_map(|field| Some((field.name.to_owned(), visit.text(field.name)?)))
             .collect(),
+        reason: visit.value("reason").to_owned(),
     };
     let Err(refusal) = answer(visit.data.master.notifications().set_target(request)).await.map_err(outdated)
     else {
@@ -98,7 +101,11 @@ pub(super) async fn set(visit: &PageRequest) -> Result<Response<Body>, Refusal> 
 }
 
 pub(super) async fn remove(visit: &PageRequest) -> Result<Response<Body>, Refusal> {
-    let request = TargetRequest { name: visit.value("name").to_owned(), large: false };
+    let request = TargetRequest {
+        name: visit.value("name").to_owned(),
+        large: false,
+        reason: visit.value("reason").to_owned(),
+    };
     answer(visit.data.master.notifications().remove_target(request)).await.map_err(outdated)?;
     Ok(redirect(Tab::NOTIFICATIONS.path, None))
 }

@@ -47,10 +47,9 @@ pub(crate) async fn upload(
         v1::UploadImageStart { name: name.clone(), sha256: visit.value("sha256").to_owned(), bytes_max: 0 };
     let stored = transfer(master, head, start, body, None).await?;
     let v1::UploadImageResponse { node, upload, content, warnings } = stored;
+    let operation = v1::OsAdd { name, node, upload, content, ..Default::default() };
     // In a task, so that a browser that leaves now does not strand the file.
-    let job =
-        tokio::spawn(add(master.clone(), v1::OsAdd { name, node, upload, content, ..Default::default() }))
-            .await;
+    let job = tokio::spawn(add(master.clone(), operation, visit.value("reason").to_owned())).await;
     let job = job.map_err(|error| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))??;
     Ok(whole(JSON, json!({ "job": job, "warnings": warnings }).to_string()))
 }
@@ -118,11 +117,14 @@ async fn forward(
     Ok(())
 }
 
-async fn add(master: Master, add: v1::OsAdd) -> Result<u64, Error> {
+async fn add(master: Master, add: v1::OsAdd, reason: String) -> Result<u64, Error> {
     let staged = v1::DiscardUploadRequest { node: add.node.clone(), upload: add.upload.clone() };
-    let job =
-        muster_client::submit(&master, request(Operation::OsAdd(add), "", staged.upload.clone()), |_| {})
-            .await;
+    let job = muster_client::submit(
+        &master,
+        request(Operation::OsAdd(add), &reason, staged.upload.clone()),
+        |_| {},
+    )
+    .await;
     // If only the response was lost, the job needs the file.
     if let Err(Error::Refused(_) | Error::Usage(_)) = job
         && let Err(status) = answer(master.images().discard_upload(staged)).await

@@ -3,6 +3,7 @@ import { chooser, form, onSubmit, post } from "./transfer.js";
 
 const name = /** @type {HTMLInputElement} */ (form.elements.namedItem("name"));
 const digest = /** @type {HTMLInputElement} */ (form.elements.namedItem("sha256"));
+const reason = /** @type {HTMLInputElement} */ (form.elements.namedItem("reason"));
 
 chooser.addEventListener("change", () => {
   const stem = chooser.files?.[0]?.name.replace(/(\.[a-z][a-z0-9]*)+$/i, "") ?? "";
@@ -12,5 +13,5 @@ chooser.addEventListener("change", () => {
 
 onSubmit("/console/images", async () => {
   await post({ name: name.value, check: "yes" });
-  return JSON.parse(await post({ name: name.value, sha256: digest.value }, chooser.files?.[0]));
+  return JSON.parse(await post({ name: name.value, sha256: digest.value, reason: reason.value }, chooser.files?.[0]));
 });

@@ -47,7 +47,7 @@ impl Device {
         let (input, waiting) = mpsc::channel(INPUTS_MAX);
         let inputs = stream::iter([Input::Instance(instance.to_owned())])
             .chain(ReceiverStream::new(waiting).map(Input::Data));
-        let inputs = inputs.map(|input| InstanceConsoleInput { input: Some(input) });
+        let inputs = inputs.map(|input| InstanceConsoleInput { input: Some(input), reason: String::new() });
         let output = match self {
             Device::Screen => answer(master.queries().instance_screen(inputs)).await?,
             Device::Serial => answer(master.queries().instance_console(inputs)).await?,

@@ -68,6 +68,7 @@ async fn start(visit: &PageRequest, instance: &str, gets: bool) -> Result<Readin
         path: path(visit)?.to_string(),
         after: visit.value("after").to_owned(),
         limit: ROWS_MAX,
+        reason: String::new(),
     };
     Ok(Reading::start(&visit.data.master, request, gets).await?)
 }

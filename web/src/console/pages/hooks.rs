@@ -54,6 +54,8 @@ fn explain_form() -> Html {
 #[derive(Default)]
 struct Found<'a> {
     scripts: BTreeMap<&'a str, Vec<&'a str>>,
+    /// Copies, each with its origin.
+    copies: BTreeMap<(&'a str, &'a str), Vec<&'a str>>,
     /// Entries with the reason why they are skipped.
     skipped: BTreeMap<(&'a str, &'a str), Vec<&'a str>>,
 }
@@ -65,19 +67,27 @@ fn directories(nodes: &[NodeHooks]) -> Html {
     for (node, directory) in each(nodes) {
         let found = directories.entry((order(&directory.name), &directory.name)).or_default();
         for script in &directory.scripts {
-            found.scripts.entry(&script.name).or_default().push(&node.node);
+            match &script.copy {
+                Some(copy) => found.copies.entry((&script.name, &copy.origin)).or_default().push(&node.node),
+                None => found.scripts.entry(&script.name).or_default().push(&node.node),
+            }
         }
         for entry in &directory.skipped {
             found.skipped.entry((&entry.name, skip_reason(entry.reason()))).or_default().push(&node.node);
         }
     }
-    directories.retain(|_, found| !found.scripts.is_empty() || !found.skipped.is_empty());
+    directories.retain(|_, found| {
+        !found.scripts.is_empty() || !found.copies.is_empty() || !found.skipped.is_empty()
+    });
     html! {
         @if directories.is_empty() { p .empty { "No hook scripts are installed on any node." } }
         @for ((_, name), found) in directories {
             h2 { (directory_heading(name)) }
             dl .facts {
                 @for (script, on) in found.scripts { div { dt { code { (visible_line(script)) } } dd { (named(&on, nodes.len())) } } }
+                @for ((script, origin), on) in found.copies {
+                    div { dt { code { (visible_line(script)) } } dd { "copy from " (visible_line(origin)) ", on " (named(&on, nodes.len())) } }
+                }
                 @for ((entry, why), on) in found.skipped {
                     div { dt { code { (visible_line(entry)) } } dd { (badge(Severity::Off, "skipped")) " " (why) ", on " (named(&on, nodes.len())) } }
                 }

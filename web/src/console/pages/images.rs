@@ -80,6 +80,7 @@ pub(super) async fn upload_page(visit: &PageRequest) -> Result<Page, Refusal> {
                 label { span { "File" } input type="file" name="file" required; small { "ISO, raw, qcow2, VMDK, VHDX, VDI or OVA, also compressed with xz, gzip or zstd" } }
                 label { span { "Name" } input name="name" required autocomplete="off" autocapitalize="off" spellcheck="false"; @if !visit.role.is_admin() { small { "A project's image is named PROJECT.NAME" } } }
                 label { span { "SHA-256" } input name="sha256" pattern="[0-9a-fA-F]{64}" autocomplete="off"; small { "Optional: the 64 digits that the vendor publishes" } }
+                label { span { "Reason" } input name="reason" maxlength="1024"; small { "Stored with the job and passed to hook scripts" } }
                 div .actions { button .primary { "Upload" } a .button href=(Tab::IMAGES.path) { "Back" } }
             }
             div .actions { progress hidden aria-label="Upload" {} span role="status" {} button #cancel type="button" hidden { "Cancel" } }

@@ -82,7 +82,8 @@ fn state(visit: &PageRequest, job: &Job) -> Html {
             @if let Some(other) = waits_for(job) { " " a href={ "/console/jobs/" (other) } { "View job " (other) } }
         }
         @if let Some(step) = &job.progress { (progress(step)) }
-        @if let Some(deferral) = job.deferral.as_ref().filter(|_| is_deferred(job)) {
+        @if let Some(approval) = &job.approval { (super::job_approval::requests(approval)) }
+        @else if let Some(deferral) = job.deferral.as_ref().filter(|_| is_deferred(job)) {
             p {
                 "Deferred since " (moment(deferral.since_ms)) ". The hooks run again at " (moment(deferral.retry_ms))
                 ", and the job fails at " (moment(deferral.deadline_ms)) " (UTC)."

@@ -26,6 +26,9 @@ fn mood(job: &Job) -> Severity {
 
 /// Renders its status, with denials, refusals and deferrals named as such.
 pub(super) fn outcome(job: &Job) -> Html {
+    if job.approval.is_some() {
+        return badge(Severity::Warning, "needs approval");
+    }
     if is_deferred(job) {
         return badge(Severity::Warning, "deferred");
     }
@@ -81,7 +84,9 @@ pub(super) fn script_words(job: &Job) -> Option<String> {
 pub(super) fn buttons(visit: &PageRequest, job: &Job) -> Html {
     let (visit, id) = (&visit.within(&job.project), job.id.to_string());
     html! {
-        @if visit.may_change() && is_deferred(job) {
+        @if job.approval.is_some() {
+            a .button href={ "/console/jobs/" (id) "/approval" } { "Review" }
+        } @else if visit.may_change() && is_deferred(job) {
             form method="post" action={ "/console/jobs/" (id) "/retry" } { button { "Retry now" } }
         }
         @if visit.may_change() && is_going(job) { a .button .danger href={ "/console/jobs/" (id) "/cancel" } { "Cancel job" } }

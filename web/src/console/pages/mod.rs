@@ -14,6 +14,7 @@ mod images;
 mod instance;
 mod instances;
 mod job;
+mod job_approval;
 mod job_status;
 mod jobs;
 mod maintenance;

@@ -46,6 +46,7 @@ fn row(target: &TargetInfo) -> [Html; 6] {
         html! {
             form method="post" action="/console/test-target" {
                 input type="hidden" name="name" value=(target.name);
+                input name="reason" aria-label="Reason" placeholder="Reason" size="12" maxlength="1024"; " "
                 button { "Test" } " "
                 a .button href=(address(PATH, &[("kind", &target.kind), ("name", &target.name), ("exists", "yes")])) { "Edit" } " "
                 button .danger formaction="/console/remove-target" { "Remove" }

@@ -106,6 +106,7 @@ pub(super) fn object(finding: &VerifyFinding) -> Html {
     match finding.object_type.as_str() {
         "node" => link("nodes", &finding.object),
         "instance" => link("instances", &finding.object),
+        "job" => link("jobs", &finding.object),
         _ => name(&finding.object),
     }
 }

@@ -53,7 +53,7 @@ fn by_code(code: VerifyCode) -> Fix {
             Fix::Open(Tab::MAINTENANCE)
         }
         Code::NodeDisk | Code::NodeStorage => Fix::Open(Tab::POOLS),
-        Code::ClusterVerify | Code::NodeHooks => Fix::Open(Tab::HOOKS),
+        Code::ClusterVerify | Code::GuardAudit | Code::NodeHooks => Fix::Open(Tab::HOOKS),
         Code::NodeLoad => Fix::Open(Tab::BALANCE),
         Code::Notification => Fix::Open(Tab::NOTIFICATIONS),
         Code::Token => Fix::Open(Tab::ACCESS),
@@ -71,6 +71,8 @@ fn by_code(code: VerifyCode) -> Fix {
         | Code::NodeEpoch
         | Code::NodeFilter
         | Code::NodeFirewall
+        | Code::HookPost
+        | Code::JobApproval
         | Code::NodeHookBacklog
         | Code::NodeHookSet
         | Code::NodeHypervisor

@@ -105,6 +105,7 @@ fn route<'a>(visit: &'a PageRequest, path: &'a [&'a str]) -> BoxFuture<'a, Resul
         ["maintenance"] => maintenance::page(visit).boxed(),
         ["jobs"] => jobs::list(visit).boxed(),
         ["jobs", id] => job::page(visit, id).boxed(),
+        ["jobs", id, "approval"] => super::job_approval::page(visit, id).boxed(),
         ["jobs", id, "cancel"] => job::cancel_page(visit, id).boxed(),
         ["batch"] => jobs::batch(visit).boxed(),
         ["deferred"] => jobs::deferred(visit).boxed(),

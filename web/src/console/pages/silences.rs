@@ -35,7 +35,10 @@ pub(super) fn list(visit: &PageRequest, silences: &[Silence]) -> Html {
     let rows = silences.iter().map(|it| {
         let end = html! {
             @if visit.on_cluster().may_change() {
-                form method="post" action="/console/unsilence" { button name="id" value=(it.id) { "Unsilence" } }
+                form method="post" action="/console/unsilence" {
+                    input name="reason" aria-label="Reason" placeholder="Reason" size="12" maxlength="1024"; " "
+                    button name="id" value=(it.id) { "Unsilence" }
+                }
             }
         };
         let object = if it.object.is_empty() { "all" } else { &it.object };

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use super::{EffectKind, JobEffect};
+use super::EffectKind;
 use crate::{
     calls::{
         BackupCall, BackupImage, Call, CopyEndpoint, GanetiCall, HostCall, MasterCall, MirrorCall, NodeCall,
@@ -22,7 +22,6 @@ pub(super) enum End<'a> {
     Export(Uuid),
     /// With its directory.
     Generation(Uuid, &'a GenerationName),
-    /// A new image.
     Image(&'a OsImage),
     /// Data of which the configuration has no record. The plan's origin describes it.
     Outside,
@@ -38,7 +37,9 @@ pub(super) enum Action<'a> {
     /// Makes replicas follow a guest's disks.
     Mirror(&'a InstanceName),
     PowerOff(&'a NodeName),
-    /// Makes an empty volume, or installs an OS on one.
+    /// Installs an image, or else an OS definition, on the instance with this UUID. Other actions name its volumes.
+    Install(Uuid, Option<&'a OsImage>),
+    /// Makes an empty volume, or installs an OS definition on one.
     Erase(Uuid),
     Delete(Uuid),
     Copy(End<'a>, End<'a>),
@@ -51,46 +52,25 @@ pub(super) enum Action<'a> {
     DeleteBackup(End<'a>),
     Remote(&'a RemoteAccess, &'a RemoteTask),
     /// Has this effect, which concerns no instance.
-    Other(EffectKind, &'a Call),
+    Other(EffectKind),
     /// Changes something for the sake of the plan's other calls and edits. It is an effect only in a plan that has no other,
     /// such as the repair of a failed undo.
-    Support(&'a Call),
+    Support,
 }
 
 /// Returns what a call does; nothing if it only reads.
 pub(super) fn actions(call: &Call) -> Vec<Action<'_>> {
     match call {
-        Call::Node(node, inner) => of_node(call, node, inner),
-        Call::Master(inner) => Vec::from_iter(of_master(call, inner)),
+        Call::Node(node, inner) => of_node(node, inner),
+        Call::Master(inner) => Vec::from_iter(of_master(inner)),
     }
-}
-
-/// Returns the effects of the calls that concern neither a guest nor data.
-pub(super) fn cluster_effects(actions: &[Action<'_>], earlier: &[JobEffect]) -> Vec<JobEffect> {
-    let mut effects = Vec::new();
-    for action in actions {
-        if let Action::Other(kind, call) = action
-            && earlier.iter().all(|it| it.kind != *kind)
-        {
-            effects.push(JobEffect::new(*kind, call.text()));
-        }
-    }
-    if earlier.is_empty() && effects.is_empty() {
-        let text = |action: &Action<'_>| {
-            if let Action::Support(call) = action { call.text() } else { "clean up after a job".to_owned() }
-        };
-        let changing = actions.iter().filter(|action| !matches!(action, Action::Remote(..)));
-        effects.extend(changing.map(|action| JobEffect::new(EffectKind::ChangeCluster, text(action))));
-    }
-    effects.dedup();
-    effects
 }
 
 fn volume_copy<'a>(from: Uuid, to: Uuid) -> Action<'a> {
     Action::Copy(End::Volume(from), End::Volume(to))
 }
 
-fn of_node<'a>(call: &'a Call, node: &'a NodeName, inner: &'a NodeCall) -> Vec<Action<'a>> {
+fn of_node<'a>(node: &'a NodeName, inner: &'a NodeCall) -> Vec<Action<'a>> {
     let action = match inner {
         NodeCall::DiskAbsent { .. }
         | NodeCall::DiskPresent { .. }
@@ -105,11 +85,16 @@ fn of_node<'a>(call: &'a Call, node: &'a NodeName, inner: &'a NodeCall) -> Vec<A
         NodeCall::OsCreate { guest, context, .. } => {
             let volumes = guest.disks.iter().filter(|disk| !disk.slot.is_some_and(|it| it.is_store()));
             let volumes = volumes.map(|disk| disk.volume.name);
+            let install = Action::Install(guest.uuid, context.image.as_ref());
             return match (&context.dumps, &context.image) {
                 (Some(_), _) => volumes.map(|it| Action::Copy(End::Outside, End::Volume(it))).collect(),
                 // An image is written to the first disk.
-                (None, Some(_)) => volumes.take(1).map(Action::Erase).collect(),
-                (None, None) => volumes.map(Action::Erase).collect(),
+                (None, Some(image)) => volumes
+                    .take(1)
+                    .map(|it| Action::Copy(End::Image(image), End::Volume(it)))
+                    .chain([install])
+                    .collect(),
+                (None, None) => volumes.map(Action::Erase).chain([install]).collect(),
             };
         }
         NodeCall::ImageCapture { disk, image, .. } => Action::Copy(End::Volume(disk.name), End::Image(image)),
@@ -126,13 +111,13 @@ fn of_node<'a>(call: &'a Call, node: &'a NodeName, inner: &'a NodeCall) -> Vec<A
         | NodeCall::ImageRemove { .. }
         | NodeCall::ExportStage { .. }
         | NodeCall::ExportPublish { .. }
-        | NodeCall::Migration(_) => Action::Support(call),
-        NodeCall::Mirror(inner) => return of_mirror(call, inner),
-        NodeCall::Volume(inner) => return of_volume(call, node, inner),
-        NodeCall::Backup(inner) => return of_backup(call, inner),
-        NodeCall::Ganeti(inner) => return of_ganeti(call, node, inner),
+        | NodeCall::Migration(_) => Action::Support,
+        NodeCall::Mirror(inner) => return of_mirror(inner),
+        NodeCall::Volume(inner) => return of_volume(node, inner),
+        NodeCall::Backup(inner) => return of_backup(inner),
+        NodeCall::Ganeti(inner) => return of_ganeti(node, inner),
         // The deletions that it concerns have the effect.
-        NodeCall::Trash(TrashCall::Keep { .. }) => Action::Support(call),
+        NodeCall::Trash(TrashCall::Keep { .. }) => Action::Support,
         NodeCall::Trash(TrashCall::Reclaim { data }) => {
             let volumes = data.volumes.iter().map(|volume| End::Volume(volume.name));
             let exports = data.exports.iter().map(|export| End::Export(*export));
@@ -147,7 +132,7 @@ fn of_node<'a>(call: &'a Call, node: &'a NodeName, inner: &'a NodeCall) -> Vec<A
     vec![action]
 }
 
-fn of_mirror<'a>(call: &'a Call, inner: &'a MirrorCall) -> Vec<Action<'a>> {
+fn of_mirror(inner: &MirrorCall) -> Vec<Action<'_>> {
     match inner {
         MirrorCall::Clean { .. }
         | MirrorCall::Check { .. }
@@ -164,11 +149,11 @@ fn of_mirror<'a>(call: &'a Call, inner: &'a MirrorCall) -> Vec<Action<'a>> {
         | MirrorCall::Release { .. }
         | MirrorCall::Trust { .. }
         | MirrorCall::Stop { .. }
-        | MirrorCall::Revoke { .. } => vec![Action::Support(call)],
+        | MirrorCall::Revoke { .. } => vec![Action::Support],
     }
 }
 
-fn of_volume<'a>(call: &'a Call, node: &'a NodeName, inner: &'a VolumeCall) -> Vec<Action<'a>> {
+fn of_volume<'a>(node: &'a NodeName, inner: &'a VolumeCall) -> Vec<Action<'a>> {
     match inner {
         VolumeCall::CheckPool { .. } | VolumeCall::Locate { .. } | VolumeCall::VerifyPattern { .. } => {
             Vec::new()
@@ -186,11 +171,11 @@ fn of_volume<'a>(call: &'a Call, node: &'a NodeName, inner: &'a VolumeCall) -> V
         | VolumeCall::Trim { .. }
         | VolumeCall::WritePattern { .. }
         | VolumeCall::MoveCommit(_)
-        | VolumeCall::MoveAbort(_) => vec![Action::Support(call)],
+        | VolumeCall::MoveAbort(_) => vec![Action::Support],
     }
 }
 
-fn of_backup<'a>(call: &'a Call, inner: &'a BackupCall) -> Vec<Action<'a>> {
+fn of_backup(inner: &BackupCall) -> Vec<Action<'_>> {
     match inner {
         BackupCall::Verify { .. } | BackupCall::AwaitAgent { .. } | BackupCall::SettleStandby { .. } => {
             Vec::new()
@@ -214,11 +199,11 @@ fn of_backup<'a>(call: &'a Call, inner: &'a BackupCall) -> Vec<Action<'a>> {
         | BackupCall::Stage { .. }
         | BackupCall::Publish { .. }
         | BackupCall::ForgetStandby { .. }
-        | BackupCall::DropLogs { .. } => vec![Action::Support(call)],
+        | BackupCall::DropLogs { .. } => vec![Action::Support],
     }
 }
 
-fn of_ganeti<'a>(call: &'a Call, node: &'a NodeName, inner: &'a GanetiCall) -> Vec<Action<'a>> {
+fn of_ganeti<'a>(node: &'a NodeName, inner: &'a GanetiCall) -> Vec<Action<'a>> {
     match inner {
         GanetiCall::Verify { .. } | GanetiCall::Probe { .. } => Vec::new(),
         GanetiCall::Take { volumes, .. } => {
@@ -231,7 +216,7 @@ fn of_ganeti<'a>(call: &'a Call, node: &'a NodeName, inner: &'a GanetiCall) -> V
         | GanetiCall::Return { .. }
         | GanetiCall::Unlink { .. }
         | GanetiCall::Receive { .. }
-        | GanetiCall::Abort { .. } => vec![Action::Support(call)],
+        | GanetiCall::Abort { .. } => vec![Action::Support],
     }
 }
 
@@ -252,7 +237,7 @@ fn end(image: &CopyEndpoint) -> Option<End<'_>> {
     }
 }
 
-fn of_master<'a>(call: &'a Call, inner: &'a MasterCall) -> Option<Action<'a>> {
+fn of_master(inner: &MasterCall) -> Option<Action<'_>> {
     Some(match inner {
         MasterCall::CopyImage { from, to, .. } => Action::Copy(end(from)?, end(to)?),
         MasterCall::Fence { node, .. } => Action::PowerOff(node),
@@ -263,7 +248,7 @@ fn of_master<'a>(call: &'a Call, inner: &'a MasterCall) -> Option<Action<'a>> {
             | HostCall::AwaitReady { .. },
         ) => return None,
         MasterCall::CaReplace | MasterCall::CaEnd | MasterCall::ClientSign { .. } => {
-            Action::Other(EffectKind::ChangeAccess, call)
+            Action::Other(EffectKind::ChangeAccess)
         }
         MasterCall::Host(HostCall::RunScripts { .. })
         | MasterCall::ImageDelete { .. }
@@ -279,11 +264,11 @@ fn of_master<'a>(call: &'a Call, inner: &'a MasterCall) -> Option<Action<'a>> {
         | MasterCall::NodeLeave { .. }
         | MasterCall::HandOver { .. }
         | MasterCall::CandidateAdd { .. }
-        | MasterCall::CandidateRemove { .. } => Action::Other(EffectKind::ChangeCluster, call),
+        | MasterCall::CandidateRemove { .. } => Action::Other(EffectKind::ChangeCluster),
         MasterCall::Firewall(_)
         | MasterCall::ImageFetch { .. }
         | MasterCall::Offsite(OffsiteCall::SendConfiguration { .. } | OffsiteCall::RunDrillScripts { .. }) => {
-            Action::Support(call)
+            Action::Support
         }
     })
 }

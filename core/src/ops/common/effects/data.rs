@@ -14,6 +14,7 @@ use super::{
     DataKind, DataLocation, EffectKind, JobEffect,
     calls::{Action, End},
     instances::{InstanceChange, Involved},
+    objects::ObjectKey,
 };
 use crate::{
     calls::RemoteTask,
@@ -136,7 +137,8 @@ impl Tracer<'_> {
             | Action::Mirror(..)
             | Action::PowerOff(_)
             | Action::Other(..)
-            | Action::Support(_) => {}
+            | Action::Install(..)
+            | Action::Support => {}
         }
     }
 
@@ -165,7 +167,11 @@ impl Tracer<'_> {
                 let involved = self.involved.all.values().filter_map(|change| change.before.as_ref());
                 involved.chain(self.cluster.instances.values()).find_map(|it| find(self.cluster, it, volume))
             }
-            End::Image(_) => None,
+            // An uploaded image holds nobody's data.
+            End::Image(image) => {
+                let image = self.cluster.images.get(&image.name).filter(|it| it.captured_from.is_some())?;
+                Some(Content::saved(DataLocation::of_image(self.cluster, image)))
+            }
             End::Export(_) | End::Generation(..) => {
                 Some(Content::saved(DataLocation::of_backup(self.cluster, self.backup(end)?)))
             }
@@ -179,12 +185,9 @@ impl Tracer<'_> {
     /// Returns the place that one end of a copy is after the commit; `None` for a scratch volume.
     fn destination(&self, end: End<'_>) -> Option<DataLocation> {
         if let End::Image(image) = end {
-            let project = image.project.map(|it| self.cluster.project_name(it).to_owned());
-            return Some(DataLocation {
-                name: Some(image.name.to_string()),
-                project,
-                ..DataLocation::new(DataKind::Image)
-            });
+            // The call lacks the owner.
+            let stored = self.plan.new_images().find(|it| it.uuid == image.uuid).unwrap_or(image);
+            return Some(DataLocation::of_image(self.cluster, stored));
         }
         let End::Volume(volume) = end else {
             return Some(DataLocation::of_backup(self.cluster, self.backup(end)?));
@@ -251,7 +254,13 @@ impl Tracer<'_> {
             RemoteTask::Open { .. } | RemoteTask::TakeOver { .. } => {}
             RemoteTask::Check { accepts_loss, .. } => {
                 let text = format!("forget the backups that remote {} has lost", remote.name);
-                self.effects.extend(accepts_loss.then(|| JobEffect::new(EffectKind::ChangeCluster, text)));
+                let object = Some(
+                    ObjectKey::Remote(remote.name.clone()).change(Some(self.cluster), Some(self.cluster)),
+                );
+                self.effects.extend(
+                    accepts_loss
+                        .then(|| JobEffect { object, ..JobEffect::new(EffectKind::ChangeCluster, text) }),
+                );
             }
             RemoteTask::Upload { directory, name, .. } => {
                 let source = self.read(End::Generation(*directory, name)).map(|content| content.source);
@@ -268,6 +277,15 @@ impl Tracer<'_> {
                     destination,
                 );
             }
+            // The owners are left out: there can be a thousand.
+            RemoteTask::Prune { only: Some(_), .. } => {
+                for backup in &self.plan.pruned {
+                    let effect =
+                        JobEffect::new(EffectKind::DestroyData, format!("destroy {}", backup.text()));
+                    self.effects.push(JobEffect { source: Some(backup.clone()), ..effect });
+                }
+            }
+            // Without a listing, as during an upgrade, the backups are not known.
             RemoteTask::Prune { forget, .. } => {
                 let expired = DataLocation::new(DataKind::Backup).on_remote(remote);
                 for id in forget {

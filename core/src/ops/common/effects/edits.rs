@@ -1,27 +1,51 @@
-//! The effects of the edits that concern no instance.
+//! The effects of the edits that concern no instance. Each object that an edit touches has one effect.
 
-use super::{DataKind, DataLocation, EffectKind, JobEffect};
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::{DataKind, DataLocation, EffectKind, JobEffect, narrows, objects::ObjectKey};
 use crate::{
-    access::Key,
     edit::Edit,
-    model::Cluster,
+    model::{Cluster, backup::BackupSchedules},
     offsite::{OffsiteChange, Remote},
     ops::Plan,
+    storage::{PoolName, Pools},
     tags::Tagged,
 };
 
-pub(super) fn effects(cluster: &Cluster, plan: &Plan) -> Vec<JobEffect> {
+/// Returns them. `new` is the configuration after the commit, if there is one.
+pub(super) fn effects(cluster: &Cluster, new: Option<&Cluster>, plan: &Plan) -> Vec<JobEffect> {
     let mut effects: Vec<JobEffect> = Vec::new();
+    let mut objects: BTreeMap<(EffectKind, ObjectKey), bool> = BTreeMap::new();
     for edit in &plan.edits {
         if let Edit::Offsite { change: OffsiteChange::RemotePut(remote) } = edit {
             effects.extend(new_destination(cluster, remote));
         }
+        if let Edit::ImageRemove { image } = edit
+            && let Some(image) = cluster.images.get(image).filter(|it| it.captured_from.is_some())
+        {
+            effects.push(destruction(DataLocation::of_image(cluster, image)));
+        }
         if let Edit::TrashRemove { entry } = edit {
             effects.extend(purge(cluster, plan, *entry));
         }
-        let Some((kind, text)) = classify(cluster, plan, edit) else { continue };
-        if effects.iter().all(|it| it.text != text) {
-            effects.push(JobEffect::new(kind, text));
+        let Some((kind, keys)) = classify(cluster, plan, edit) else { continue };
+        for key in keys {
+            *objects.entry((kind, key)).or_default() |=
+                kind == EffectKind::ChangeAccess && !narrows(cluster, edit);
+        }
+    }
+    let creates_cluster = plan.edits.iter().any(|edit| matches!(edit, Edit::ClusterCreate { .. }));
+    let old = (!creates_cluster).then_some(cluster);
+    for ((kind, key), widens_access) in objects {
+        let object = key.change(old, new);
+        // A master candidate has the cluster's keys.
+        let is_candidate =
+            |state: &Option<Value>| state.as_ref().is_some_and(|it| it["master_candidate"] == true);
+        let widens_access = widens_access || (is_candidate(&object.after) && !is_candidate(&object.before));
+        if object.before.is_some() || object.after.is_some() {
+            effects.push(JobEffect { widens_access, ..JobEffect::of_object(kind, object) });
         }
     }
     effects
@@ -30,11 +54,12 @@ pub(super) fn effects(cluster: &Cluster, plan: &Plan) -> Vec<JobEffect> {
 /// Announces the end of an entry of the trash, unless the plan restores it.
 fn purge(cluster: &Cluster, plan: &Plan, entry: uuid::Uuid) -> Option<JobEffect> {
     let data = DataLocation::of_trash(cluster, cluster.trash.get(&entry)?);
-    if plan.origin.as_deref() == Some(&data) {
-        return None;
-    }
+    (plan.origin.as_deref() != Some(&data)).then(|| destruction(data))
+}
+
+fn destruction(data: DataLocation) -> JobEffect {
     let effect = JobEffect::new(EffectKind::DestroyData, format!("destroy {}", data.text()));
-    Some(JobEffect { source: Some(data), ..effect })
+    JobEffect { source: Some(data), ..effect }
 }
 
 /// Announces a remote that the cluster could not write to before.
@@ -49,22 +74,11 @@ fn new_destination(cluster: &Cluster, remote: &Remote) -> Option<JobEffect> {
     Some(JobEffect { destination: Some(destination), ..JobEffect::new(EffectKind::SendOffsite, text) })
 }
 
-fn access(key: &Key) -> &'static str {
-    match key {
-        Key::Project(_) => "a project",
-        Key::User(_) => "a user",
-        Key::Token(_) => "a token",
-        Key::Grants(_) => "grants",
-        Key::Oidc => "the identity provider",
-        Key::LoginPolicy => "the login policy",
-    }
-}
-
-/// Returns the kind and the text of an edit's effect. It has none if the comparison of instances or a call covers it, or if it
+/// Returns the kind and the objects of an edit's effects. It has none if the comparison of instances or a call covers it, or if it
 /// only records what the job has found.
-fn classify(cluster: &Cluster, plan: &Plan, edit: &Edit) -> Option<(EffectKind, String)> {
-    let of_access = |text: String| Some((EffectKind::ChangeAccess, text));
-    let text = match edit {
+fn classify(cluster: &Cluster, plan: &Plan, edit: &Edit) -> Option<(EffectKind, Vec<ObjectKey>)> {
+    let of_access = |key| Some((EffectKind::ChangeAccess, vec![key]));
+    let key = match edit {
         Edit::InstancePut { .. }
         | Edit::InstanceRemove { .. }
         | Edit::CopySet { .. }
@@ -84,59 +98,73 @@ fn classify(cluster: &Cluster, plan: &Plan, edit: &Edit) -> Option<(EffectKind, 
         // Without a call, these record a backup that was found or is gone.
         Edit::ExportPut { export } if export.path.is_empty() => return None,
         Edit::ExportRemove { .. } if !plan.cleanups.is_empty() => return None,
-        Edit::ExportPut { .. } | Edit::ExportRemove { .. } => "change the list of backups".to_owned(),
-        Edit::AccessPut { record } => return of_access(format!("add or change {}", access(&record.key()))),
-        Edit::AccessRemove { key } => return of_access(format!("remove {}", access(key))),
-        Edit::ClientPut { client } => return of_access(format!("add client certificate {}", client.name)),
-        Edit::ClientRemove { client } => return of_access(format!("revoke client certificate {client}")),
+        Edit::ExportPut { export } => ObjectKey::Backup(export.uuid),
+        Edit::ExportRemove { export } => ObjectKey::Backup(*export),
+        Edit::AccessPut { record } => return of_access(ObjectKey::of_access(&record.key())),
+        Edit::AccessRemove { key } => return of_access(ObjectKey::of_access(key)),
+        Edit::ClientPut { client } => return of_access(ObjectKey::ClientCertificate(client.name.clone())),
+        Edit::ClientRemove { client } => return of_access(ObjectKey::ClientCertificate(client.clone())),
         Edit::HooksSet { hooks } if *hooks == cluster.hooks => return None,
-        Edit::HooksSet { .. } => return of_access("change the hook policy".to_owned()),
-        Edit::AllowedSet { .. } => {
-            return of_access("change the allowed commands and directories".to_owned());
-        }
+        Edit::HooksSet { .. } => return of_access(ObjectKey::HookPolicy),
+        Edit::AllowedSet { .. } => return of_access(ObjectKey::NodeAccess),
         Edit::Offsite { change } => offsite(change)?,
-        Edit::ClusterCreate { cluster } => format!("create cluster {}", cluster.name),
-        Edit::ClusterDestroy => format!("destroy cluster {}", cluster.name),
-        Edit::DefaultsSet { .. } => "change the cluster's defaults".to_owned(),
-        Edit::FenceCommandSet { .. }
+        Edit::ClusterCreate { .. }
+        | Edit::ClusterDestroy
+        | Edit::DefaultsSet { .. }
+        | Edit::FenceCommandSet { .. }
         | Edit::GanetiCompatSet { .. }
         | Edit::ResumeLimitSet { .. }
         | Edit::ClusterNameSet { .. }
-        | Edit::MasterAddressSet { .. } => "change the cluster's settings".to_owned(),
-        Edit::MasterSet { node } => format!("make {node} the master"),
-        Edit::NodePut { node } if !cluster.nodes.contains_key(&node.name) => {
-            format!("add node {}", node.name)
+        | Edit::MasterAddressSet { .. }
+        | Edit::MasterSet { .. }
+        | Edit::TagsChange { object: Tagged::Cluster, .. } => ObjectKey::Cluster,
+        Edit::NodePut { node } => ObjectKey::Node(node.name.clone()),
+        Edit::NodePin { node, .. }
+        | Edit::NodeModeSet { node, .. }
+        | Edit::NodeGroupSet { node, .. }
+        | Edit::NodeRemove { node }
+        | Edit::TagsChange { object: Tagged::Node(node), .. } => ObjectKey::Node(node.clone()),
+        Edit::RollSet { .. } => ObjectKey::Roll,
+        Edit::PoolsSet { pools } => return Some((EffectKind::ChangeCluster, changed_pools(cluster, pools))),
+        Edit::BackupSchedulesSet { schedules } => {
+            return Some((EffectKind::ChangeCluster, changed_schedules(cluster, schedules)));
         }
-        Edit::NodePut { node } => format!("change node {}", node.name),
-        Edit::NodePin { node, .. } | Edit::NodeModeSet { node, .. } | Edit::NodeGroupSet { node, .. } => {
-            format!("change node {node}")
+        Edit::TransitionSet { .. } | Edit::TrackedPut { .. } => ObjectKey::GanetiMove,
+        Edit::Confirm { .. } => ObjectKey::Unconfirmed,
+        Edit::ImagePut { image } => ObjectKey::Image(image.name.clone()),
+        Edit::ImageRemove { image } => ObjectKey::Image(image.clone()),
+        Edit::GroupPut { group } => ObjectKey::Group(group.uuid),
+        Edit::GroupRemove { group } | Edit::TagsChange { object: Tagged::Group(group), .. } => {
+            ObjectKey::Group(*group)
         }
-        Edit::NodeRemove { node } => format!("remove node {node}"),
-        Edit::RollSet { .. } => "change the state of the roll".to_owned(),
-        Edit::PoolsSet { .. } => "change the storage pools".to_owned(),
-        Edit::BackupSchedulesSet { .. } => "change the backup schedules".to_owned(),
-        Edit::TransitionSet { .. } | Edit::TrackedPut { .. } => {
-            "change the state of the move from Ganeti".to_owned()
+        Edit::NetworkPut { network } => ObjectKey::Network(network.uuid),
+        Edit::NetworkRemove { network } | Edit::TagsChange { object: Tagged::Network(network), .. } => {
+            ObjectKey::Network(*network)
         }
-        Edit::Confirm { .. } => "confirm parts of a restored configuration".to_owned(),
-        Edit::ImagePut { image } => format!("add image {}", image.name),
-        Edit::ImageRemove { image } => format!("remove image {image}"),
-        Edit::GroupPut { group } => format!("add or change group {}", group.name),
-        Edit::GroupRemove { .. } => "remove a node group".to_owned(),
-        Edit::NetworkPut { network } => format!("add or change network {}", network.name),
-        Edit::NetworkRemove { .. } => "remove a network".to_owned(),
-        Edit::TagsChange { .. } => "change tags".to_owned(),
     };
-    Some((EffectKind::ChangeCluster, text))
+    Some((EffectKind::ChangeCluster, vec![key]))
 }
 
-fn offsite(change: &OffsiteChange) -> Option<String> {
+fn changed_pools(cluster: &Cluster, new: &Pools) -> Vec<ObjectKey> {
+    let old = &*cluster.pools;
+    let names = BTreeSet::from_iter(old.iter().chain(new.iter()).map(|pool| &pool.name));
+    let differs =
+        |name: &&PoolName| old.get(name) != new.get(name) || old.defaults_of(name).ne(new.defaults_of(name));
+    names.into_iter().filter(differs).cloned().map(ObjectKey::Pool).collect()
+}
+
+fn changed_schedules(cluster: &Cluster, new: &BackupSchedules) -> Vec<ObjectKey> {
+    let old = &*cluster.backup_schedules;
+    let differing = old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name));
+    differing.cloned().map(ObjectKey::Schedule).collect()
+}
+
+fn offsite(change: &OffsiteChange) -> Option<ObjectKey> {
     match change {
-        OffsiteChange::RemotePut(remote) => Some(format!("add or change remote {}", remote.name)),
-        OffsiteChange::RemoteRemove(name) => Some(format!("remove remote {name}")),
-        OffsiteChange::TakenOver { remote, .. } => Some(format!("take remote {remote} over")),
-        OffsiteChange::Follow(remote, Some(_)) => Some(format!("follow remote {remote}")),
-        OffsiteChange::Follow(remote, None) => Some(format!("stop following remote {remote}")),
+        OffsiteChange::RemotePut(remote) => Some(ObjectKey::Remote(remote.name.clone())),
+        OffsiteChange::RemoteRemove(remote)
+        | OffsiteChange::TakenOver { remote, .. }
+        | OffsiteChange::Follow(remote, _) => Some(ObjectKey::Remote(remote.clone())),
         OffsiteChange::SourceEnded(..)
         | OffsiteChange::Saved(..)
         | OffsiteChange::Pruned(..)

@@ -2,15 +2,16 @@
 //!
 //! Those rules may allow more than really passes, because the NIC's other tier can still drop it. They never allow less.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
-use super::{EffectKind, InstanceChange, JobEffect};
+use super::{EffectKind, InstanceChange, JobEffect, objects::ObjectKey};
 use crate::{
     edit::Edit,
-    firewall::{Direction, GroupNames, Rule, Tier},
+    firewall::{Direction, GroupNames, Peer, Rule, Tier},
     model::{Cluster, Instance, Nic},
     names::SecurityGroupName,
     networks::Network,
+    params::{IpPrefix, NicMode},
 };
 
 fn rules(cluster: &Cluster, groups: &GroupNames) -> BTreeSet<Rule> {
@@ -26,6 +27,38 @@ fn opened(cluster: &Cluster, before: &GroupNames, after: &GroupNames) -> BTreeSe
     let loses_tier =
         Tier::ALL.iter().any(|it| after.in_tier(*it).is_empty() && !before.in_tier(*it).is_empty());
     if loses_tier { rules(cluster, after) } else { rules(cluster, &after.without(before)) }
+}
+
+/// Lists the addresses that stand for a NIC as a member, but that no network has given it. They can be any host's.
+fn claimed_addresses(cluster: &Cluster, nic: &Nic) -> BTreeSet<IpAddr> {
+    let mut addresses = BTreeSet::from_iter(nic.allowed_hosts());
+    addresses.extend(nic.ip.filter(|_| cluster.network_of(nic).is_none()));
+    addresses
+}
+
+/// Returns a rule about a group as it applies to one address of a member.
+fn for_address(rule: &Rule, address: IpAddr) -> Rule {
+    Rule { peer: Peer::Prefix(IpPrefix::host(address)), ..rule.clone() }
+}
+
+/// Returns the rules of any group that begin to apply to a NIC's claimed addresses.
+fn admitted(
+    old: &Cluster,
+    new: &Cluster,
+    previous: Option<(&Instance, &Nic)>,
+    (instance, nic): (&Instance, &Nic),
+) -> BTreeSet<Rule> {
+    let of = |cluster: &Cluster, instance: &Instance, nic: &Nic| {
+        let groups = cluster.groups_of(instance, nic);
+        let mut found = BTreeSet::new();
+        for address in claimed_addresses(cluster, nic) {
+            let rules = cluster.security_groups.values().flat_map(|group| &group.rules);
+            let naming = rules.filter(|rule| rule.peer.group().is_some_and(|name| groups.0.contains(name)));
+            found.extend(naming.map(|rule| for_address(rule, address)));
+        }
+        found
+    };
+    &of(new, instance, nic) - &previous.map(|(instance, nic)| of(old, instance, nic)).unwrap_or_default()
 }
 
 fn describe(object: &str, groups: &GroupNames) -> String {
@@ -65,15 +98,24 @@ pub(super) fn on_instance(old: &Cluster, new: &Cluster, change: &Arc<InstanceCha
             (None, _) => GroupNames::default(),
         };
         let object = format!("NIC {index} of {name}");
-        if had != groups {
-            effects.push(effect(describe(&object, &groups), opened(new, &had, &groups)));
-        } else if !groups.is_empty()
-            && previous.is_some_and(|(_, was)| old.member_addresses(was) != new.member_addresses(nic))
+        let mut opens = admitted(old, new, previous, (instance, nic));
+        let is_connected = new.mode_of(instance, nic) != NicMode::None;
+        let was_disconnected =
+            previous.is_some_and(|(instance, nic)| old.mode_of(instance, nic) == NicMode::None);
+        if had != groups && !is_connected {
+            effects.push(effect(format!("disconnect {object}"), opens));
+        } else if had != groups {
+            opens.extend(opened(new, &had, &groups));
+            effects.push(effect(describe(&object, &groups), opens));
+        } else if was_disconnected && is_connected && !new.security_groups.is_empty() {
+            // It may have shed its groups while it was disconnected.
+            opens.extend(Direction::ALL.map(Rule::everything));
+            effects.push(effect(describe(&object, &groups), opens));
+        } else if !opens.is_empty()
+            || (!groups.is_empty()
+                && previous.is_some_and(|(_, was)| old.member_addresses(was) != new.member_addresses(nic)))
         {
-            effects.push(effect(
-                format!("change the addresses of {object} in its security groups"),
-                BTreeSet::new(),
-            ));
+            effects.push(effect(format!("change the addresses of {object} in its security groups"), opens));
         }
     }
     effects
@@ -97,17 +139,31 @@ fn of_network(cluster: &Cluster, network: &Network) -> Option<(String, BTreeSet<
     Some((describe(&format!("network {}", network.name), after), opens))
 }
 
-pub(super) fn of_edit(cluster: &Cluster, edit: &Edit) -> Option<JobEffect> {
-    let (text, opens) = if let Edit::SecurityGroupPut { group } = edit {
+/// Adds to new rules about groups what they mean for the claimed addresses of the members.
+fn with_members(cluster: &Cluster, mut rules: BTreeSet<Rule>) -> BTreeSet<Rule> {
+    for rule in rules.clone() {
+        let Some(group) = rule.peer.group() else { continue };
+        for (instance, index) in cluster.members_of(group) {
+            let addresses = claimed_addresses(cluster, &instance.nics[index]);
+            rules.extend(addresses.into_iter().map(|address| for_address(&rule, address)));
+        }
+    }
+    rules
+}
+
+pub(super) fn of_edit(cluster: &Cluster, new: &Cluster, edit: &Edit) -> Option<JobEffect> {
+    let (key, (text, opens)) = if let Edit::SecurityGroupPut { group } = edit {
         let old = BTreeSet::from_iter(cluster.rules_of(&group.name).cloned());
         let verb = if cluster.security_groups.contains_key(&group.name) { "change" } else { "add" };
-        (format!("{verb} security group {}", group.name), &group.rules - &old)
+        let text = format!("{verb} security group {}", group.name);
+        (ObjectKey::SecurityGroup(group.name.clone()), (text, with_members(cluster, &group.rules - &old)))
     } else if let Edit::SecurityGroupRemove { group } = edit {
-        (format!("remove security group {group}"), BTreeSet::new())
+        (ObjectKey::SecurityGroup(group.clone()), (format!("remove security group {group}"), BTreeSet::new()))
     } else if let Edit::NetworkPut { network } = edit {
-        of_network(cluster, network)?
+        (ObjectKey::Network(network.uuid), of_network(cluster, network)?)
     } else {
         return None;
     };
-    Some(JobEffect { opens, ..JobEffect::new(EffectKind::ChangeFirewall, text) })
+    let object = Some(key.change(Some(cluster), Some(new)));
+    Some(JobEffect { object, opens, ..JobEffect::new(EffectKind::ChangeFirewall, text) })
 }

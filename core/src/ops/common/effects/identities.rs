@@ -15,10 +15,8 @@ impl Plan {
         let calls =
             self.steps.iter().map(|step| &step.call).chain(self.cleanups.iter().map(|(call, _)| call));
         for call in calls {
-            // No action names the image that is installed or removed.
-            if let Call::Node(_, NodeCall::OsCreate { context, .. }) = call {
-                found.extend(context.image.as_ref().map(|image| image.uuid.to_string()));
-            } else if let Call::Node(_, NodeCall::ImageRemove { image }) = call {
+            // No action names the image that is removed.
+            if let Call::Node(_, NodeCall::ImageRemove { image }) = call {
                 found.insert(image.to_string());
             }
             found.extend(actions(call).iter().flat_map(ends).filter_map(identity));
@@ -43,7 +41,8 @@ fn ends<'a>(action: &Action<'a>) -> Vec<End<'a>> {
         | Action::PowerOff(_)
         | Action::Pair(..)
         | Action::Other(..)
-        | Action::Support(_) => Vec::new(),
+        | Action::Install(..)
+        | Action::Support => Vec::new(),
     }
 }
 

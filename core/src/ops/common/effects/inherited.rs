@@ -1,4 +1,4 @@
-//! Finds the instances whose effective parameters change although their records do not.
+//! Finds the instances whose effective parameters or schedules change although their records do not.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,7 +10,13 @@ pub(super) const LISTED_MAX: usize = 500;
 
 /// Whether an edit changes something from which instances inherit.
 fn is_inherited(edit: &Edit) -> bool {
-    matches!(edit, Edit::DefaultsSet { .. } | Edit::NetworkPut { .. } | Edit::NodeGroupSet { .. })
+    matches!(
+        edit,
+        Edit::DefaultsSet { .. }
+            | Edit::NetworkPut { .. }
+            | Edit::NodeGroupSet { .. }
+            | Edit::BackupSchedulesSet { .. }
+    )
 }
 
 /// Returns their changes. If there are more than [`LISTED_MAX`], those of one project that change alike share one.

@@ -8,11 +8,11 @@ use std::{
 
 use uuid::Uuid;
 
-use super::{EffectKind, JobEffect, calls::Action};
+use super::{EffectKind, JobEffect, calls::Action, objects::list_difference, objects::named::ImageRef};
 use crate::{
     devices::Device,
     edit::{ConfigPart, Edit},
-    model::{Cluster, Disk, Instance},
+    model::{Cluster, CopyState, Disk, Instance},
     names::InstanceName,
     ops::Plan,
     params::{Params, resolve},
@@ -28,6 +28,8 @@ pub struct InstanceChange {
     pub after: Option<Instance>,
     /// The parameters of the start that the job makes, which are not stored.
     once: StartParams,
+    /// The image or OS definition that the job installs.
+    pub(crate) installs: Option<ImageRef>,
     /// Further instances that inherit the same change.
     pub others: Vec<(InstanceName, Tags)>,
 }
@@ -35,7 +37,7 @@ pub struct InstanceChange {
 impl InstanceChange {
     pub(super) fn new(before: Option<&Instance>, after: Option<&Instance>) -> Self {
         let (before, after) = (before.cloned(), after.cloned());
-        InstanceChange { before, after, once: StartParams::default(), others: Vec::new() }
+        InstanceChange { before, after, once: StartParams::default(), installs: None, others: Vec::new() }
     }
 
     /// Returns the instance after the job, or before it if the job removes it.
@@ -87,6 +89,10 @@ impl<'a> Involved<'a> {
                     && guest.uuid == uuid
                 {
                     change.once = guest.once.clone();
+                } else if let Action::Install(instance, image) = action
+                    && *instance == uuid
+                {
+                    change.installs = Some(ImageRef::of(change.latest().os.as_str(), *image));
                 }
             }
             all.insert(uuid, Arc::new(change));
@@ -165,9 +171,31 @@ pub(super) fn effects(old: &Cluster, new: &Cluster, change: &Arc<InstanceChange>
     }
     if before.project != after.project {
         let project = new.project_name(after.project);
-        effects.push(effect(EffectKind::ChangeAccess, format!("give {name} to project {project}")));
+        let text = format!("give {name} to project {project}");
+        effects.push(JobEffect { widens_access: true, ..effect(EffectKind::ChangeAccess, text) });
     }
     effects
+}
+
+/// Returns an effect if a disk that stays has fewer replicas afterwards, or fewer that are in sync.
+pub(super) fn redundancy(cluster: &Cluster, change: &Arc<InstanceChange>) -> Option<JobEffect> {
+    let (before, after) = change.before.as_ref().zip(change.after.as_ref())?;
+    let in_sync = |disk: &Disk| disk.mirrors.iter().filter(|it| it.state == CopyState::Consistent).count();
+    let mut labels = Vec::new();
+    for (index, disk) in after.disks.iter().enumerate() {
+        let Some(was) = before.disks.iter().find(|it| it.id == disk.id) else { continue };
+        if disk.mirrors.len() < was.mirrors.len() || in_sync(disk) < in_sync(was) {
+            labels.push(disk.label(index));
+        }
+    }
+    if labels.is_empty() {
+        return None;
+    }
+    // The previous release cannot read a job that has the new kind.
+    let kind = if cluster.is_upgrading { EffectKind::ChangeCluster } else { EffectKind::LoseRedundancy };
+    let disks = if labels.len() == 1 { "disk" } else { "disks" };
+    let text = format!("reduce the redundancy of {disks} {} of {}", labels.join(", "), after.name);
+    Some(JobEffect::on(change, kind, text))
 }
 
 /// Names an instance's nodes as `-n` does.
@@ -232,7 +260,6 @@ pub(super) fn differences(
     let settings = [
         (is_only_pinned, "the parameters that it sets itself"),
         (*template != before.template, "disk template"),
-        (*tags != before.tags, "tags"),
         (*os != before.os || *os_is_image != before.os_is_image, "OS"),
         (was.os_params(&before.os, &before.params) != is.os_params(os, params), "OS parameters"),
         (
@@ -248,7 +275,17 @@ pub(super) fn differences(
         (nics.iter().map(Device::id).ne(before.nics.iter().map(Device::id)), "NICs"),
     ];
     found.extend(settings.into_iter().filter(|(differs, _)| *differs).map(|(_, name)| name.to_owned()));
+    found.extend(
+        (*tags != before.tags).then(|| list_difference("tags", before.tags.to_texts(), tags.to_texts())),
+    );
     found.extend(device_differences((old, before), (new, after)));
+    if old.schedules_of(before).ne(new.schedules_of(after)) {
+        let names = Vec::from_iter(new.schedules_of(after).map(|name| name.as_str()));
+        found.push(format!(
+            "schedules={}",
+            if names.is_empty() { "none".to_owned() } else { names.join(" ") }
+        ));
+    }
     found
 }
 

@@ -13,6 +13,7 @@ pub enum EffectKind {
     Move,
     Interrupt,
     Start,
+    LoseRedundancy,
     DestroyData,
     CopyData,
     SendOffsite,
@@ -22,7 +23,7 @@ pub enum EffectKind {
 }
 
 impl EffectKind {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Create,
         Self::Remove,
         Self::Rename,
@@ -30,6 +31,7 @@ impl EffectKind {
         Self::Move,
         Self::Interrupt,
         Self::Start,
+        Self::LoseRedundancy,
         Self::DestroyData,
         Self::CopyData,
         Self::SendOffsite,
@@ -48,6 +50,7 @@ impl EffectKind {
             Self::Move => "effect-move",
             Self::Interrupt => "effect-interrupt",
             Self::Start => "effect-start",
+            Self::LoseRedundancy => "effect-lose-redundancy",
             Self::DestroyData => "effect-destroy-data",
             Self::CopyData => "effect-copy-data",
             Self::SendOffsite => "effect-send-offsite",
@@ -72,10 +75,13 @@ impl EffectKind {
             Self::Create => "adds an instance to the configuration",
             Self::Remove => "removes an instance from the configuration",
             Self::Rename => "gives an instance another name",
-            Self::Reconfigure => "changes an instance's effective parameters or its devices or tags",
+            Self::Reconfigure => {
+                "changes an instance's effective parameters or its devices or tags or schedules"
+            }
             Self::Move => "gives an instance other nodes or storage pools",
             Self::Interrupt => "stops or reboots a guest",
             Self::Start => "starts a guest",
+            Self::LoseRedundancy => "removes a replica of a disk or lets it fall behind",
             Self::DestroyData => "deletes or overwrites a disk or a snapshot or a backup",
             Self::CopyData => "copies the data of a disk or a snapshot or a backup",
             Self::SendOffsite => "sends data out of the cluster or sets up a destination for it",

@@ -9,6 +9,7 @@ use crate::{
     model::{Cluster, Export, Instance, TrashEntry},
     names::{InstanceName, NodeName, OsName},
     offsite::RemoteAccess,
+    os_image::{OsImage, Sha256Hex},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +26,7 @@ pub enum DataKind {
     Directory,
     /// A file that a client has sent, such as a disk of an OVF package.
     Upload,
-    /// An image that is made of a disk. Without a project, it is the site's.
+    /// An image that was made of a disk. Without a project, it is the site's.
     Image,
     /// A volume that belongs to no instance.
     Volume,
@@ -61,6 +62,9 @@ pub struct DataLocation {
     pub remote: Option<String>,
     /// The location of the remote, the path of the directory, or the receiver of notifications.
     pub address: Option<String>,
+    /// The SHA-256 of an image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<Sha256Hex>,
 }
 
 impl DataLocation {
@@ -77,6 +81,7 @@ impl DataLocation {
             node: None,
             remote: None,
             address: None,
+            digest: None,
         }
     }
 
@@ -112,6 +117,23 @@ impl DataLocation {
             generation: export.number(),
             node: Some(export.node.clone()),
             ..DataLocation::new(DataKind::Backup)
+        }
+    }
+
+    /// Describes an image. Like a backup, a captured one has the tags that its source had, and those that it has now.
+    pub(in crate::ops) fn of_image(cluster: &Cluster, image: &OsImage) -> Self {
+        let source = image.captured_from.as_deref();
+        let owner = source.and_then(|source| cluster.instances.values().find(|it| it.uuid == source.uuid));
+        let tags = source.map(|it| &it.tags).into_iter().chain(owner.map(|it| &it.tags));
+        DataLocation {
+            instance: owner.map(|it| &it.name).or(source.map(|it| &it.instance)).cloned(),
+            instance_uuid: source.map(|it| it.uuid),
+            project: image.project.map(|uuid| cluster.project_name(uuid).to_owned()),
+            tags: tags.flat_map(|tags| tags.to_texts()).collect(),
+            os: Some(image.name.clone()),
+            name: Some(image.name.to_string()),
+            digest: image.digest().cloned(),
+            ..DataLocation::new(DataKind::Image)
         }
     }
 
@@ -155,7 +177,7 @@ impl DataLocation {
             (DataKind::Remote, _) => return format!("remote {}", self.remote.as_deref().unwrap_or_default()),
             (DataKind::Notification, _) => format!("notification target {name}"),
         };
-        let has_owner = !matches!(self.kind, DataKind::Directory | DataKind::Drill);
+        let has_owner = !matches!(self.kind, DataKind::Directory | DataKind::Drill | DataKind::Image);
         let owner = self.instance.as_ref().filter(|_| has_owner).map(|name| format!(" of {name}"));
         let place = match (&self.remote, &self.node) {
             (Some(remote), _) => format!(" on remote {remote}"),

@@ -16,39 +16,62 @@ mod inherited;
 mod instances;
 mod kind;
 mod location;
+mod narrowing;
+pub(crate) mod objects;
+mod services;
 mod summary;
 #[cfg(test)]
 mod tests;
 
 use std::{collections::BTreeSet, sync::Arc};
 
+pub(in crate::ops) use self::narrowing::narrows;
 use self::{calls::Action, instances::Involved};
 pub use self::{
     instances::InstanceChange,
     kind::EffectKind,
     location::{DataKind, DataLocation},
+    objects::ObjectChange,
     summary::EffectSummary,
 };
 use crate::{firewall::Rule, model::Cluster, ops::Plan};
 
-/// One thing that a job does.
+/// One thing that a job does. It has an instance, another object, or data.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JobEffect {
     pub kind: EffectKind,
     /// The instance that it concerns; for a copy into an instance, the one that receives the data.
     pub instance: Option<Arc<InstanceChange>>,
+    /// The object that it changes, unless that is an instance or data.
+    pub object: Option<ObjectChange>,
     /// The data that is copied, sent or destroyed.
     pub source: Option<DataLocation>,
     pub destination: Option<DataLocation>,
     /// The firewall rules that begin to apply.
     pub opens: BTreeSet<Rule>,
+    /// Whether somebody may do more afterwards.
+    pub widens_access: bool,
     /// An imperative phrase for people, such as `rename web1 to web2`.
     pub text: String,
 }
 
 impl JobEffect {
     pub fn new(kind: EffectKind, text: String) -> Self {
-        JobEffect { kind, instance: None, source: None, destination: None, opens: BTreeSet::new(), text }
+        JobEffect {
+            kind,
+            instance: None,
+            object: None,
+            source: None,
+            destination: None,
+            opens: BTreeSet::new(),
+            widens_access: false,
+            text,
+        }
+    }
+
+    pub fn of_object(kind: EffectKind, object: ObjectChange) -> Self {
+        let text = object.text();
+        JobEffect { object: Some(object), ..JobEffect::new(kind, text) }
     }
 
     fn on(instance: &Arc<InstanceChange>, kind: EffectKind, text: String) -> Self {
@@ -79,9 +102,9 @@ impl JobEffects {
             edit.clone().apply(&mut after);
         }
         let last = after.as_ref().unwrap_or(cluster);
-        let calls =
-            plan.steps.iter().map(|step| &step.call).chain(plan.cleanups.iter().map(|(call, _)| call));
-        let actions: Vec<Action<'_>> = calls.flat_map(calls::actions).collect();
+        let steps = plan.steps.iter().map(|step| &step.call);
+        let calls = Vec::from_iter(steps.chain(plan.cleanups.iter().map(|(call, _)| call)));
+        let actions: Vec<Action<'_>> = calls.iter().copied().flat_map(calls::actions).collect();
         let involved = Involved::find(cluster, last, plan, &actions);
         let inheriting = inherited::changes(cluster, last, plan, &involved);
 
@@ -91,13 +114,14 @@ impl JobEffects {
         }
         list.extend(data::effects(cluster, plan, &involved, &actions, &list));
         list.extend(guests::effects(&involved, &actions, &list));
-        list.extend(edits::effects(cluster, plan));
+        list.extend(edits::effects(cluster, after.as_ref(), plan));
         // The effects on guests must not depend on these.
         for change in involved.edited().chain(&inheriting) {
             list.extend(firewall::on_instance(cluster, last, change));
+            list.extend(instances::redundancy(cluster, change));
         }
-        list.extend(plan.edits.iter().filter_map(|edit| firewall::of_edit(cluster, edit)));
-        list.extend(calls::cluster_effects(&actions, &list));
+        list.extend(plan.edits.iter().filter_map(|edit| firewall::of_edit(cluster, last, edit)));
+        list.extend(services::effects(cluster, last, &calls, &list));
         list.sort_by_key(|effect| effect.kind);
         let edited = involved.edited().cloned().collect();
         JobEffects { list, after, edited, inheriting, has_follow_ups: !plan.follow_ups.is_empty() }

@@ -37,9 +37,12 @@ pub const CONSOLE_VARIABLES: [(&str, &str); 6] = [
 
 /// The variable that names the file with the candidates of `instance-place.d`.
 pub const PLACE_CANDIDATES: &str = "PLACE_CANDIDATES_PATH";
+/// The variable that names the file with their groups and tags.
+pub const PLACE_NODES: &str = "PLACE_NODES_PATH";
 /// The variables of `instance-place.d` beside the common ones: name without prefix, and meaning.
-pub const PLACE_VARIABLES: [(&str, &str); 9] = [
+pub const PLACE_VARIABLES: [(&str, &str); 10] = [
     (PLACE_CANDIDATES, "a file with the candidate nodes, one per line, removed after the run"),
+    (PLACE_NODES, "a JSON file with the `name`, `group` and `tags` of each candidate, removed after the run"),
     ("PLACE_ROLES", "the roles to fill: primary, secondary, or both separated by a space"),
     ("PLACE_DISK_TEMPLATE", "the instance's disk template"),
     ("PLACE_DISK_MIB", "the total size of its disks"),
@@ -315,7 +318,7 @@ pub fn address_env(
 const SYNC_OP_ID: &str = "OP_HOOKS_SYNC";
 
 /// What scripts of [`SYNC_PREFIX`] see, without what the node adds ([`SYNC_VARIABLES`] among it).
-pub fn sync_env(cluster: &Cluster, user: &str, caller: &Caller) -> Env {
+pub fn sync_env(cluster: &Cluster, user: &str, caller: &Caller, reason: &str) -> Env {
     cluster_env(Some(cluster), ObjectKind::Cluster, SYNC_PREFIX)
         .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Pre))
         .set("OP_ID", SYNC_OP_ID)
@@ -323,7 +326,7 @@ pub fn sync_env(cluster: &Cluster, user: &str, caller: &Caller) -> Env {
         .set("OP_TARGET", cluster.name.as_str())
         .set("JOB_ID", "0")
         .set("JOB_USER", user)
-        .set("JOB_REASON", "")
+        .set("JOB_REASON", reason)
         .with(caller::env(Some(caller), None))
 }
 
@@ -331,7 +334,7 @@ pub fn sync_env(cluster: &Cluster, user: &str, caller: &Caller) -> Env {
 const CONSOLE_OP_ID: &str = "OP_INSTANCE_CONSOLE";
 
 /// Builds the environment of `instance-console-pre.d`, without what the node adds.
-pub fn console_env(cluster: &Cluster, instance: &Instance, caller: &Caller, kind: &str) -> Env {
+pub fn console_env(cluster: &Cluster, instance: &Instance, caller: &Caller, kind: &str, reason: &str) -> Env {
     cluster_env(Some(cluster), ObjectKind::Instance, CONSOLE_PREFIX)
         .set("HOOKS_PHASE", cluster.hooks.version.phase(HookPhase::Pre))
         .set("OP_ID", CONSOLE_OP_ID)
@@ -339,7 +342,7 @@ pub fn console_env(cluster: &Cluster, instance: &Instance, caller: &Caller, kind
         .set("OP_TARGET", instance.name.as_str())
         .set("JOB_ID", "0")
         .set("JOB_USER", caller.job_user())
-        .set("JOB_REASON", "")
+        .set("JOB_REASON", reason)
         .set("CONSOLE_KIND", kind)
         .set("INSTANCE_NAME", instance.name.as_str())
         .set("INSTANCE_OS_TYPE", instance.os.as_str())
@@ -358,7 +361,7 @@ mod tests {
     fn directories_of_points() {
         let split = |version| point_directories(version).partition(|name| name.starts_with("effect-"));
         let (effects, names): (Vec<String>, Vec<String>) = split(HooksVersion::V2);
-        assert_eq!(effects[14..16], ["effect-destroy-data-pre.d", "effect-destroy-data-post.d"]);
+        assert_eq!(effects[16..18], ["effect-destroy-data-pre.d", "effect-destroy-data-post.d"]);
         let all = [
             "global-pre.d",
             "global-post.d",

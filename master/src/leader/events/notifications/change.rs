@@ -1,10 +1,13 @@
 //! Describes the changes of targets for the guards.
 
+use std::collections::BTreeMap;
+
 use muster_core::{
     engine::DirectChange,
     model::Cluster,
-    ops::{DataKind, DataLocation, EffectKind, JobEffect},
+    ops::{DataKind, DataLocation, EffectKind, JobEffect, ObjectChange},
 };
+use serde_json::json;
 
 use super::Target;
 
@@ -24,8 +27,23 @@ impl Target {
         }
     }
 
-    /// Describes a change that leaves this target, or that removes or tests it.
-    pub(crate) fn change(&self, cluster: &Cluster, name: &str, verb: Verb) -> DirectChange {
+    /// Returns its name, its kind and its settings, without secrets.
+    fn described(&self, cluster: &Cluster, name: &str) -> BTreeMap<String, String> {
+        let mut fields = self.shown(cluster);
+        fields.insert("name".to_owned(), name.to_owned());
+        fields.insert("kind".to_owned(), self.kind.as_str().to_owned());
+        fields
+    }
+
+    /// Describes a change that leaves this target, or that removes or tests it. `stored` is the present target of that name.
+    pub(crate) fn change(
+        &self,
+        cluster: &Cluster,
+        name: &str,
+        stored: Option<&Target>,
+        verb: Verb,
+        reason: String,
+    ) -> DirectChange {
         let destination = DataLocation {
             name: Some(name.to_owned()),
             address: self.address(),
@@ -35,7 +53,16 @@ impl Target {
             destination: Some(destination),
             ..JobEffect::new(EffectKind::SendOffsite, text)
         };
-        let change = |verb| JobEffect::new(EffectKind::ChangeCluster, format!("{verb} target {name}"));
+        let object = ObjectChange {
+            r#type: "notification_target",
+            name: name.to_owned(),
+            before: stored.map(|it| json!(it.described(cluster, name))),
+            after: (!matches!(verb, Verb::Remove)).then(|| json!(self.described(cluster, name))),
+        };
+        let change = |verb| JobEffect {
+            text: format!("{verb} target {name}"),
+            ..JobEffect::of_object(EffectKind::ChangeCluster, object)
+        };
         let (op_id, effects) = match verb {
             Verb::Set => {
                 ("OP_NOTIFY_SET", vec![send(format!("send notifications to target {name}")), change("set")])
@@ -45,18 +72,7 @@ impl Target {
                 ("OP_NOTIFY_TEST", vec![send(format!("send a test to target {name}")), change("test")])
             }
         };
-        let mut request = self.shown(cluster);
-        request.extend([
-            ("name".to_owned(), name.to_owned()),
-            ("kind".to_owned(), self.kind.as_str().to_owned()),
-        ]);
-        DirectChange {
-            op_id,
-            target: name.to_owned(),
-            request,
-            reason: String::new(),
-            project: None,
-            effects,
-        }
+        let request = self.described(cluster, name);
+        DirectChange { op_id, target: name.to_owned(), request, reason, project: None, effects }
     }
 }

@@ -62,7 +62,7 @@ fn requested(
     all: &BTreeMap<String, Target>,
     request: &v1::SetTargetRequest,
 ) -> Result<Target, Status> {
-    let (cluster, v1::SetTargetRequest { name, kind, settings }) = (handle.cluster()?, request);
+    let (cluster, v1::SetTargetRequest { name, kind, settings, .. }) = (handle.cluster()?, request);
     let (verb, base) = if kind.is_empty() {
         ("modify", Ok(all.get(name).cloned().ok_or_else(|| unknown(name, all))?))
     } else {

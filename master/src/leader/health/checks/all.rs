@@ -51,7 +51,10 @@ pub(crate) fn check(
     offsite_findings(term, cluster, &mut findings);
     sharing_findings(term, cluster, &mut findings);
     backlog_findings(&term.handle.view.backlog(), wall_clock_ms(), &mut findings);
+    super::backlog::effect_run_findings(cluster, &term.handle.view.backlog(), wall_clock_ms(), &mut findings);
+    super::approvals::approval_findings(&term.handle.view, cluster, &mut findings);
     findings.all.extend(term.notifier.findings(cluster));
+    findings.all.extend(term.upkeep.guard_audit.get().findings(cluster));
     for node in cluster.nodes.values().filter(|node| node.offline && node.mode().is_none()) {
         let text = "is marked offline: it is not checked, and its hooks are not run".to_owned();
         findings.warning("node", &node.name, VerifyCode::NodeOffline, text);

@@ -1,8 +1,12 @@
-//! Reports the post runs that wait for a node, and those that it will never get (hook rule B5).
+//! Reports the post runs that wait for a node, and those that it will never get (hook rule B5), and those of effects that are late or
+//! have failed (O5).
+
+use std::collections::BTreeMap;
 
 use muster_core::{
     engine::{BACKLOG_RUNS_MAX, Backlog},
     hooks::timestamp,
+    model::Cluster,
     text::counted,
     verify::VerifyCode,
 };
@@ -34,5 +38,39 @@ pub(super) fn backlog_findings(backlog: &Backlog, now_ms: u64, findings: &mut Fi
             );
             findings.warning("node", node, CODE, text);
         }
+    }
+}
+
+/// Runs normally wait for seconds.
+const LATE_AFTER_MS: u64 = 60_000;
+
+pub(super) fn effect_run_findings(
+    cluster: &Cluster,
+    backlog: &Backlog,
+    now_ms: u64,
+    findings: &mut Findings,
+) {
+    let mut by_script: BTreeMap<&str, Vec<(u64, &str)>> = BTreeMap::new();
+    for record in backlog.failures.values() {
+        for (script, failure) in &record.scripts {
+            by_script.entry(script).or_default().push((record.job, &failure.text));
+        }
+    }
+    for (script, failures) in by_script {
+        let Some((job, why)) = failures.last() else { continue };
+        let text =
+            format!("{script} has failed for {}, last for job {job}: {why}", counted(failures.len(), "job"));
+        findings.warning("cluster", &cluster.name, VerifyCode::HookPost, text);
+    }
+    if let Some(first) =
+        backlog.next_effect_run().filter(|run| now_ms.saturating_sub(run.queued_ms) >= LATE_AFTER_MS)
+    {
+        let text = format!(
+            "has {} of effects waiting, the first for job {} since {}: see gnt-hooks post list",
+            counted(backlog.effect_runs.len(), "post run"),
+            first.job,
+            timestamp(first.queued_ms)
+        );
+        findings.warning("cluster", &cluster.name, VerifyCode::HookPost, text);
     }
 }

@@ -36,6 +36,9 @@ impl Busy {
         let finished = view.finished_jobs().iter().map(|job| job.id).collect();
         let mut busy = Busy { finished, ..Busy::default() };
         busy.add(jobs.iter().map(|view| view.job.clone()).filter(|job| at(job) == At::Work));
+        if let Some(cluster) = view.cluster() {
+            busy.add_trash(&cluster);
+        }
         busy.done = jobs.iter().filter(|view| at(&view.job) == At::End).map(|view| view.job.id()).collect();
         busy
     }
@@ -58,14 +61,9 @@ impl Busy {
         let begun = |job: &Arc<Job>| at(job) != At::Beginning && !done.contains(&job.id());
         let present = view.jobs().into_iter().map(|view| view.job).filter(begun);
         self.add(present.chain(finished));
-        // They are no orphans, and neither are those of an entry that has just ended.
-        let deletions = [before, after].into_iter().flat_map(|cluster| cluster.cleanups.values());
-        for cleanup in deletions.filter(|cleanup| cleanup.trash.is_some()) {
-            self.files.extend(cleanup.call.file().map(|uuid| uuid.to_string()));
-            if let Call::Node(_, NodeCall::DiskRemove { disk }) = &cleanup.call {
-                self.files.insert(disk.id().to_string());
-            }
-        }
+        // An entry of the trash may have just begun or ended.
+        self.add_trash(before);
+        self.add_trash(after);
         for (one, other) in [(before, after), (after, before)] {
             let changed = |instance: &&Instance| other.instances.get(&instance.name) != Some(*instance);
             for instance in one.instances.values().filter(changed) {
@@ -76,6 +74,16 @@ impl Busy {
             self.files.extend(changed.map(|(_, export)| export.directory().to_string()));
         }
         self
+    }
+
+    /// Adds the files whose deletion the trash holds back. They are no orphans.
+    fn add_trash(&mut self, cluster: &Cluster) {
+        for cleanup in cluster.cleanups.values().filter(|cleanup| cleanup.trash.is_some()) {
+            self.files.extend(cleanup.call.file().map(|uuid| uuid.to_string()));
+            if let Call::Node(_, NodeCall::DiskRemove { disk }) = &cleanup.call {
+                self.files.insert(disk.id().to_string());
+            }
+        }
     }
 
     fn add(&mut self, jobs: impl Iterator<Item = Arc<Job>>) {

@@ -16,6 +16,7 @@
 //! | `guest_advice` | guests that are slow or exposed, which is advice and no finding |
 
 mod all;
+mod approvals;
 mod backlog;
 mod backups;
 mod busy;

@@ -198,6 +198,7 @@ impl Loss {
             Effect::RunAllocator(call) => {
                 Some(Input::AllocatorAnswered(call.id, Err("is not run in a rehearsal".to_owned())))
             }
+            Effect::RunEffectHooks { call, .. } => Some(call.without_scripts()),
             Effect::GrantPermits { .. } | Effect::Redeliver { .. } | Effect::EndJob { .. } => None,
         }
     }

@@ -1,18 +1,18 @@
 //! Answers runs of pre hooks from the nodes' sandboxes, all runs of a node in one rehearsal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use futures::{future::join_all, stream};
+use futures::future::join_all;
 use muster_core::{
     engine::HooksCall,
     hooks::{Class, Env, HookPhase, HookPolicy, HookResult, NodeAnswer, NodeReport, ScriptResult},
     names::NodeName,
     rehearse::{HookCase, Report},
 };
-use muster_proto::{
-    convert::rehearsal::report_from_wire,
-    v1::{self, rehearse_input::Input, rehearse_report::Report as WireReport},
-};
+use muster_proto::v1;
 
 use crate::leader::cluster_handle::ClusterHandle;
 
@@ -113,31 +113,25 @@ impl Sandboxes<'_> {
         let listed = client.list_hooks().await.map_err(|why| why.to_string())?;
         // A node without scripts needs no sandbox, and may be unable to make one.
         cases.retain(|case| {
-            listed.directories.iter().any(|it| it.name == case.directory && !it.scripts.is_empty())
+            // An operation's own directory includes the copies only on the master's node.
+            let uses_copies = case.env.get("MASTER") == Some(node.as_str());
+            let directories = listed.directories.iter().filter(|directory| directory.name == case.directory);
+            let mut scripts = directories.flat_map(|directory| &directory.scripts);
+            scripts.any(|script| uses_copies || script.copy.is_none())
         });
         if cases.is_empty() {
             return Ok(Vec::new());
         }
-        let begin = v1::RehearseBegin {
-            user: self.user.clone(),
-            node: node.to_string(),
-            answers_only: true,
-            ..Default::default()
-        };
-        let inputs = Vec::from_iter(
-            cases.into_iter().map(|case| v1::RehearseInput { input: Some(Input::HookCase(case.into())) }),
-        );
-        let mut reports =
-            client.rehearse(begin, stream::iter(inputs)).await.map_err(|why| why.to_string())?;
+        let begin = v1::RehearseBegin { user: self.user.clone(), ..Default::default() };
+        let cases = Vec::from_iter(cases.into_iter().map(v1::HookCase::from));
         let mut answers = Vec::new();
-        while let Some(report) = reports.message().await.map_err(|status| status.message().to_owned())? {
-            if let Some(WireReport::Done(_)) = report.report {
-                return Ok(answers);
-            }
-            if let Some(Report::Answer { job, script, is_blind }) = report.report.and_then(report_from_wire) {
+        let mut collect = |report: Report| {
+            if let Report::Answer { job, script, is_blind, .. } = report {
                 answers.push(Answer { index: job, script: *script, is_blind });
             }
-        }
-        Err("the rehearsal ended early".to_owned())
+        };
+        let ended = client.rehearse_answers(begin, Arc::default(), cases, &mut collect).await;
+        ended.map_err(|why| why.to_string())?;
+        Ok(answers)
     }
 }

@@ -185,7 +185,7 @@ async fn bring_wanted(sets: &Arc<HookSets>, client: &NodeClient, turn: OwnedMute
     let ask = SetSyncOptions {
         full: false,
         policy: cluster.hooks.clone(),
-        env: sync_env(&cluster, USER, &Caller::system(USER)),
+        env: sync_env(&cluster, USER, &Caller::system(USER), ""),
     };
     let brought = bring(sets, client, &turn, &offer, &ask).await;
     let (node, set) = (client.name(), wanted.short());

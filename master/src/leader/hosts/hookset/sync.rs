@@ -43,6 +43,7 @@ pub(crate) struct SyncRequest {
     pub(crate) digest: Option<Digest>,
     pub(crate) user: String,
     pub(crate) caller: Caller,
+    pub(crate) reason: String,
 }
 
 /// The reason why a sync stopped before distribution to the nodes.
@@ -191,7 +192,7 @@ async fn sync_in_turn(
     let ask = SetSyncOptions {
         full: wish.full,
         policy: cluster.hooks.clone(),
-        env: sync_env(&cluster, &wish.user, &wish.caller),
+        env: sync_env(&cluster, &wish.user, &wish.caller, &wish.reason),
     };
     let record = sets.record().after(offer.digest, &cluster, wish.nodes.as_ref());
     let mut done = v1::HookSetDone { nodes: u32::try_from(targets.len()).unwrap_or(u32::MAX), behind: 0 };

@@ -154,6 +154,7 @@ async fn synced(sets: &Arc<HookSets>) -> Result<(), SyncFailure> {
         digest: None,
         user: USER.to_owned(),
         caller: muster_core::access::Caller::system("muster-masterd"),
+        reason: String::new(),
     };
     let syncing = {
         let sets = sets.clone();

@@ -2,6 +2,7 @@
 
 use muster_core::{
     model::Cluster,
+    offsite::Selection,
     ops::{Inquiry, Op},
     text::visible_line,
 };
@@ -46,6 +47,11 @@ pub(super) async fn complete(term: &LeaderState, cluster: &Cluster, op: &mut Op)
         Some(Inquiry::Site(restore)) => site::survey(term, restore).await.map_err(refuse)?,
         Some(Inquiry::Offer(update)) => offsite::read_offer(term, cluster, update).await.map_err(refuse)?,
         Some(Inquiry::Promotion(op)) => offsite::read_news(term, cluster, op).await.map_err(refuse)?,
+        Some(Inquiry::Pruning(prune)) => {
+            let remote = cluster.offsite.remote(&prune.name).map_err(|why| refuse(why.message))?;
+            let listing = offsite::list(term, remote, &remote.node, Selection::default()).await?;
+            prune.choose(cluster, remote, &listing);
+        }
         Some(Inquiry::Comparison(request)) => {
             let survey = Survey::take(handle, Scope::Named(&request.instances)).await?;
             request.found = Some(Box::new(survey.reconciliation(request)?));

@@ -1,6 +1,7 @@
 //! An operation under admission, with the one plan that all checks share.
 
 use muster_core::{
+    engine::preview_file,
     model::{Cluster, Instance},
     ops::{CheckInput, EffectSummary, JobEffects, Op, Plan, Preview, Refusal, Repair, SubmitContext},
     placement::Hosts,
@@ -70,19 +71,27 @@ fn preview(
     Preview::of(op, CheckInput { cluster, context, local: local.name(), undone: &undone, hosts: Some(hosts) })
 }
 
-/// Returns the effects that an operation would have now, and its lines about the trash. It asks no node.
-pub(crate) fn effects(
-    term: &LeaderState,
-    op: &Op,
-    purges: bool,
-) -> Result<(EffectSummary, Vec<String>), Status> {
+/// The preview of an operation in the present configuration.
+pub(crate) struct Forecast {
+    pub(crate) summary: EffectSummary,
+    /// The data that the trash would keep, and the data that it would not.
+    pub(crate) trash: Vec<String>,
+    pub(crate) operation_file: String,
+}
+
+/// Returns the effects that an operation would have now. It asks no node.
+pub(crate) fn effects(term: &LeaderState, op: &Op, purges: bool) -> Result<Forecast, Status> {
     let cluster = term.handle.cluster()?;
     let context = SubmitContext { purges, ..SubmitContext::default() };
     let preview = preview(term, &cluster, &term.hosts(), op, context).map_err(unmet)?;
     let plan = preview
         .plan()
         .ok_or_else(|| Status::unavailable("its effects depend on the nodes that placement chooses"))?;
-    Ok((JobEffects::of(&cluster, plan).summary(), plan.trash.lines.clone()))
+    Ok(Forecast {
+        summary: JobEffects::of(&cluster, plan).summary(),
+        trash: plan.trash.lines.clone(),
+        operation_file: preview_file(op, &cluster, plan),
+    })
 }
 
 /// Returns the failed undos of the job that a repair names.

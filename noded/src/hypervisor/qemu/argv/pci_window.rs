@@ -74,7 +74,7 @@ mod tests {
             -drive if=pflash,format=raw,snapshot=on,file=/usr/share/OVMF/OVMF_VARS_4M.fd \
             -device pcie-root-port,id=slot1,chassis=1 -device pci-testdev,bus=slot1,membar=64G -fw_cfg";
         let mut command = Command::new("timeout");
-        command.args(line.split_whitespace()).arg(firmware_setting(64 << 10).unwrap());
+        command.arg("--signal=KILL").args(line.split_whitespace()).arg(firmware_setting(64 << 10).unwrap());
         let mut qemu =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let (mut monitor, output) = (qemu.stdin.take().unwrap(), BufReader::new(qemu.stdout.take().unwrap()));
@@ -90,7 +90,8 @@ mod tests {
             });
             std::thread::sleep(std::time::Duration::from_millis(200));
         }
-        let _ended = writeln!(monitor, "quit");
+        // QEMU 7.2 can deadlock if it quits while the firmware writes its variables.
+        let _ended = writeln!(monitor, "stop\nquit");
         qemu.wait().unwrap();
         assert!(is_assigned, "the firmware has not assigned the BAR");
     }

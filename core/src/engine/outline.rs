@@ -5,22 +5,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use uuid::Uuid;
 
 use crate::ops::{FollowUp, Prepared};
 
 /// A job's effects, with the identities of what they concern.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Outline {
     object: ObjectChange,
-    effects: Vec<(Effect, ObjectChange)>,
+    /// Each with the changes of its instance and of its other object.
+    effects: Vec<(Effect, [ObjectChange; 2])>,
     /// The volumes, backups and images that it copies, overwrites or deletes.
     data: BTreeSet<String>,
     follow_ups: Vec<FollowUp>,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 struct ObjectChange {
     /// `Null` if the job creates the object.
     uuid: Value,
@@ -29,7 +31,7 @@ struct ObjectChange {
     fields: BTreeSet<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Effect {
     kind: String,
     text: String,
@@ -39,13 +41,13 @@ struct Effect {
     opens: Vec<Value>,
 }
 
-#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct OtherInstance {
     name: String,
 }
 
 /// The fields of a data location that its text does not show.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Location {
     instance_uuid: Option<String>,
     project: Option<String>,
@@ -59,7 +61,8 @@ impl Outline {
         let file: Value = serde_json::from_str(prepared.operation_file.as_deref()?).ok()?;
         let mut effects = Vec::new();
         for effect in file["effects"].as_array()? {
-            effects.push((Effect::deserialize(effect).ok()?, ObjectChange::of(effect)));
+            effects
+                .push((Effect::deserialize(effect).ok()?, [effect, &effect["object"]].map(ObjectChange::of)));
         }
         Some(Outline {
             object: ObjectChange::of(&file),
@@ -67,6 +70,17 @@ impl Outline {
             data: prepared.plan.data_identities(),
             follow_ups: prepared.plan.follow_ups.clone(),
         })
+    }
+
+    /// Returns the digest by which an approver names these effects.
+    pub(super) fn digest(&self) -> String {
+        let bytes = serde_json::to_vec(self).expect("its maps have keys that are text");
+        let (_, low) = Uuid::new_v5(&Uuid::nil(), &bytes).as_u64_pair();
+        format!("{low:016x}")
+    }
+
+    pub(super) fn into_texts(self) -> Vec<String> {
+        self.effects.into_iter().map(|(effect, _)| effect.text).collect()
     }
 }
 

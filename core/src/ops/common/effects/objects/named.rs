@@ -1,5 +1,4 @@
-//! The objects of the operation file. They list their fields explicitly, so that neither a change of the stored model nor a
-//! secret in it reaches scripts.
+//! The objects that an operation can name.
 
 use std::{
     collections::BTreeMap,
@@ -11,72 +10,21 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use crate::{
+    cloud_init::SshKey,
     devices::{DeviceName, Mac},
-    edit::Edit,
     firewall::{GroupNames, Peer, PortRange, Protocol, Rule, SecurityGroup},
     groups::Group,
-    model::{Cluster, Disk, Instance, Nic, Node},
-    names::{GroupName, InstanceName, NetworkName, NodeName, ProjectName, SecurityGroupName},
+    model::{Cluster, CopyState, Disk, Instance, Nic, Node},
+    names::{GroupName, NetworkName, NodeName, OsName, ProjectName, ScheduleName, SecurityGroupName},
     networks::{Connection, Network, Subnet, Subnet6},
-    ops::{ObjectKind, Op},
-    params::Params,
+    os_image::{OsImage, Sha256Hex},
+    params::{HvParams, Params},
     tags::Tags,
 };
 
-/// The object that an operation names.
-pub(super) struct Target {
-    pub(super) kind: ObjectKind,
-    name: String,
-}
-
-impl Target {
-    pub(super) fn of(op: &Op) -> Self {
-        Target { kind: op.object_kind(), name: op.target() }
-    }
-
-    /// Looks the object up by name. `known` has its UUID before some edits, by which it is found after a rename.
-    pub(super) fn find<'a>(
-        &self,
-        cluster: &'a Cluster,
-        known: Option<(Uuid, &[Edit])>,
-    ) -> Option<Object<'a>> {
-        let (name, uuid) = (self.name.as_str(), known.map(|(uuid, _)| uuid));
-        Some(match self.kind {
-            ObjectKind::Cluster => cluster_object(cluster),
-            ObjectKind::Node => node_object(cluster, cluster.nodes.get(&NodeName::parse(name).ok()?)?),
-            ObjectKind::Instance => {
-                let renamed = known.and_then(|(uuid, edits)| new_name(uuid, edits));
-                let name = renamed.or_else(|| InstanceName::parse(name).ok())?;
-                instance_object(cluster, cluster.instances.get(&name)?)
-            }
-            ObjectKind::Group => group_object(match uuid {
-                Some(uuid) => cluster.groups.get(&uuid)?,
-                None => cluster.group_named(&GroupName::parse(name).ok()?)?,
-            }),
-            ObjectKind::SecurityGroup => {
-                security_group_object(cluster.security_groups.get(&SecurityGroupName::parse(name).ok()?)?)
-            }
-            ObjectKind::Network => network_object(
-                cluster,
-                match uuid {
-                    Some(uuid) => cluster.networks.get(&uuid)?,
-                    None => cluster.network_named(&NetworkName::parse(name).ok()?)?,
-                },
-            ),
-        })
-    }
-}
-
-fn new_name(uuid: Uuid, edits: &[Edit]) -> Option<InstanceName> {
-    edits.iter().rev().find_map(|edit| {
-        let Edit::InstancePut { instance } = edit else { return None };
-        (instance.uuid == uuid).then(|| instance.name.clone())
-    })
-}
-
 /// An object of any kind.
 #[derive(Serialize)]
-pub(super) struct Object<'a> {
+pub(crate) struct Object<'a> {
     name: &'a str,
     uuid: Uuid,
     tags: &'a Tags,
@@ -85,7 +33,7 @@ pub(super) struct Object<'a> {
 }
 
 impl Object<'_> {
-    pub(super) fn uuid(&self) -> Uuid {
+    pub(crate) fn uuid(&self) -> Uuid {
         self.uuid
     }
 }
@@ -94,6 +42,7 @@ type ParamMap = BTreeMap<String, String>;
 
 #[derive(Serialize)]
 #[serde(untagged)]
+#[expect(clippy::large_enum_variant, reason = "most objects are instances")]
 enum Fields<'a> {
     Cluster {
         master: &'a NodeName,
@@ -125,6 +74,11 @@ enum Fields<'a> {
         be_params: ParamMap,
         hv_params: ParamMap,
         os_params: ParamMap,
+        nodes: Vec<NodeLabels<'a>>,
+        schedules: Vec<&'a ScheduleName>,
+        ssh_keys: Vec<SshKey>,
+        image: Option<ImageRef>,
+        media: Vec<ImageRef>,
     },
     Group {
         alloc_policy: &'static str,
@@ -149,6 +103,45 @@ struct DiskObject<'a> {
     name: Option<&'a DeviceName>,
     size_mib: u64,
     pool: &'a str,
+    replicas: Vec<ReplicaObject<'a>>,
+}
+
+#[derive(Serialize)]
+struct ReplicaObject<'a> {
+    node: &'a NodeName,
+    state: CopyState,
+}
+
+/// The properties by which a guard chooses nodes.
+#[derive(Serialize)]
+pub(crate) struct NodeLabels<'a> {
+    name: &'a NodeName,
+    group: Option<&'a GroupName>,
+    tags: &'a Tags,
+}
+
+impl<'a> NodeLabels<'a> {
+    pub(crate) fn of(cluster: &'a Cluster, name: &NodeName) -> Option<Self> {
+        let node = cluster.nodes.get(name)?;
+        Some(NodeLabels {
+            name: &node.name,
+            group: cluster.group_of(name).map(|it| &it.name),
+            tags: &node.tags,
+        })
+    }
+}
+
+/// An uploaded image, or without a digest an OS definition or a file on a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct ImageRef {
+    name: String,
+    digest: Option<Sha256Hex>,
+}
+
+impl ImageRef {
+    pub(crate) fn of(name: &str, image: Option<&OsImage>) -> Self {
+        ImageRef { name: name.to_owned(), digest: image.and_then(OsImage::digest).cloned() }
+    }
 }
 
 #[derive(Serialize)]
@@ -159,6 +152,7 @@ struct NicObject<'a> {
     ip: Option<IpAddr>,
     network: Option<&'a NetworkName>,
     params: BTreeMap<&'static str, String>,
+    security_groups: GroupNames,
 }
 
 #[derive(Serialize)]
@@ -169,7 +163,7 @@ struct ConnectionObject<'a> {
 }
 
 #[derive(Serialize)]
-pub(super) struct RuleObject<'a> {
+pub(crate) struct RuleObject<'a> {
     text: &'a Rule,
     direction: &'static str,
     protocol: String,
@@ -181,7 +175,7 @@ pub(super) struct RuleObject<'a> {
 }
 
 impl<'a> RuleObject<'a> {
-    pub(super) fn of(rule: &'a Rule) -> Self {
+    pub(crate) fn of(rule: &'a Rule) -> Self {
         let ports = match (rule.service.protocol(), rule.service.ports()) {
             (Protocol::Any | Protocol::Tcp | Protocol::Udp, []) => &[PortRange::ALL],
             (_, ports) => ports,
@@ -201,14 +195,14 @@ impl<'a> RuleObject<'a> {
     }
 }
 
-fn security_group_object(group: &SecurityGroup) -> Object<'_> {
+pub(crate) fn security_group_object(group: &SecurityGroup) -> Object<'_> {
     static NO_TAGS: LazyLock<Tags> = LazyLock::new(Tags::default);
     let rules = group.rules.iter().map(RuleObject::of).collect();
     let fields = Fields::SecurityGroup { project: group.name.project(), rules };
     Object { name: group.name.as_str(), uuid: group.uuid, tags: &NO_TAGS, fields }
 }
 
-pub(super) fn cluster_object(cluster: &Cluster) -> Object<'_> {
+pub(crate) fn cluster_object(cluster: &Cluster) -> Object<'_> {
     let fields = Fields::Cluster {
         master: &cluster.master,
         master_ip: cluster.master_address.as_ref().map(|address| address.ip.ip()),
@@ -218,7 +212,7 @@ pub(super) fn cluster_object(cluster: &Cluster) -> Object<'_> {
     Object { name: cluster.name.as_str(), uuid: cluster.uuid, tags: &cluster.tags, fields }
 }
 
-fn node_object<'a>(cluster: &'a Cluster, node: &'a Node) -> Object<'a> {
+pub(crate) fn node_object<'a>(cluster: &'a Cluster, node: &'a Node) -> Object<'a> {
     let fields = Fields::Node {
         primary_ip: node.primary_ip,
         secondary_ip: node.secondary_ip,
@@ -231,12 +225,13 @@ fn node_object<'a>(cluster: &'a Cluster, node: &'a Node) -> Object<'a> {
     Object { name: node.name.as_str(), uuid: node.uuid, tags: &node.tags, fields }
 }
 
-pub(super) fn instance_object<'a>(cluster: &'a Cluster, instance: &'a Instance) -> Object<'a> {
+pub(crate) fn instance_object<'a>(cluster: &'a Cluster, instance: &'a Instance) -> Object<'a> {
     let disk = |disk: &'a Disk| DiskObject {
         uuid: disk.id,
         name: disk.name.as_ref(),
         size_mib: disk.size_mib,
         pool: disk.volume.pool.as_str(),
+        replicas: disk.mirrors.iter().map(|it| ReplicaObject { node: &it.node, state: it.state }).collect(),
     };
     let nic = |nic: &'a Nic| NicObject {
         uuid: nic.id,
@@ -249,12 +244,20 @@ pub(super) fn instance_object<'a>(cluster: &'a Cluster, instance: &'a Instance) 
             .entries()
             .map(|(def, value)| (def.name, value))
             .collect(),
+        security_groups: cluster.enforced_groups(instance, nic),
     };
     let be = cluster.be_of(instance);
+    let hv_params = merged(&cluster.defaults.hv_layers(instance));
+    let secondaries = instance.secondaries();
+    let nodes = std::iter::once(&instance.primary).chain(&secondaries);
+    let own_keys = instance.cloud_init.as_ref().map(|seed| &seed.ssh_keys);
+    let ssh_keys = own_keys.map(|own| SshKey::unique(own.iter().chain(&cluster.defaults.ssh_keys)));
+    let image = cluster.images.get(&instance.os.base()).filter(|_| instance.os_is_image);
     let fields = Fields::Instance {
         project: cluster.project_name(instance.project),
         primary_node: &instance.primary,
-        secondary_nodes: instance.secondaries(),
+        nodes: nodes.filter_map(|name| NodeLabels::of(cluster, name)).collect(),
+        secondary_nodes: secondaries,
         admin_state: match (instance.offline, instance.up) {
             (true, _) => "offline",
             (false, true) => "up",
@@ -268,10 +271,21 @@ pub(super) fn instance_object<'a>(cluster: &'a Cluster, instance: &'a Instance) 
         disks: instance.data_disks().iter().map(disk).collect(),
         nics: instance.nics.iter().map(nic).collect(),
         be_params: merged(&cluster.defaults.be_layers(instance)),
-        hv_params: merged(&cluster.defaults.hv_layers(instance)),
+        media: media(cluster, &hv_params),
+        hv_params,
         os_params: cluster.os_params_of(instance).to_map(),
+        schedules: cluster.schedules_of(instance).collect(),
+        ssh_keys: ssh_keys.unwrap_or_default(),
+        image: image.map(|it| ImageRef::of(it.name.as_str(), Some(it))),
     };
     Object { name: instance.name.as_str(), uuid: instance.uuid, tags: &instance.tags, fields }
+}
+
+/// Lists the contents of the CD-ROM drives.
+fn media(cluster: &Cluster, hv_params: &ParamMap) -> Vec<ImageRef> {
+    let values = HvParams::CDROMS.iter().filter_map(|name| hv_params.get(*name)).filter(|it| !it.is_empty());
+    let image = |value: &str| cluster.images.get(&OsName::parse(value).ok()?);
+    values.map(|value| ImageRef::of(value, image(value))).collect()
 }
 
 /// Returns the values that any layer sets, without the built-in ones.
@@ -279,12 +293,12 @@ fn merged<T>(layers: &crate::model::Layers<'_, T>) -> ParamMap {
     layers.iter().flat_map(|(_, layer)| layer.to_map()).collect()
 }
 
-fn group_object(group: &Group) -> Object<'_> {
+pub(crate) fn group_object(group: &Group) -> Object<'_> {
     let fields = Fields::Group { alloc_policy: group.alloc_policy.as_str() };
     Object { name: group.name.as_str(), uuid: group.uuid, tags: &group.tags, fields }
 }
 
-fn network_object<'a>(cluster: &'a Cluster, network: &'a Network) -> Object<'a> {
+pub(crate) fn network_object<'a>(cluster: &'a Cluster, network: &'a Network) -> Object<'a> {
     let connection = |(group, it): (&Uuid, &'a Connection)| {
         let connection = ConnectionObject { mode: it.mode.as_str(), link: &it.link, vlan: &it.vlan };
         Some((cluster.groups.get(group)?.name.as_str(), connection))
