@@ -9,7 +9,7 @@ pub(crate) mod wire;
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 use crate::harness::{
-    cluster::{Cluster, run, wait_for},
+    cluster::{Cluster, run, wait_for, wrapped},
     guests::{ask, booted, disk_file, isolated_cluster, pid, powerless_user, process_status},
     tools::not_run,
 };
@@ -28,7 +28,7 @@ pub(crate) fn may_make_networks() -> bool {
 }
 
 /// Returns a command that runs a program in the cluster's namespaces.
-fn entering(cluster: &Cluster) -> Command {
+pub(crate) fn entering(cluster: &Cluster) -> Command {
     let master = fs::read_to_string(cluster.dir().join("master/masterd.pid")).unwrap();
     let mut command = Command::new("nsenter");
     command.args(["--target", master.trim(), "--net", "--mount"]);
@@ -45,9 +45,7 @@ pub(crate) fn on_node(cluster: &Cluster, line: &str) -> String {
 
 /// Kills or starts a daemon, within the cluster's namespaces.
 pub(crate) fn control(cluster: &Cluster, verb: &str, daemon: &str) {
-    let (inner, mut command) = (cluster.devcluster_command(&[verb, daemon]), entering(cluster));
-    command.arg(inner.get_program()).args(inner.get_args());
-    run(command).exits(0);
+    run(wrapped(entering(cluster), &cluster.devcluster_command(&[verb, daemon]))).exits(0);
 }
 
 /// Counts the ports of the bridge.

@@ -10,10 +10,10 @@ use super::{
 };
 use crate::{
     harness::{
-        cluster::wait_for,
+        cluster::{run, wait_for, wrapped},
         guests::{folder, isolated_cluster, monitor, qmp},
     },
-    network::{BREAK_NFT, REPAIR_NFT, control, on_node},
+    network::{BREAK_NFT, REPAIR_NFT, control, entering},
 };
 
 /// Gives g1 a group that allows port 22, after its start.
@@ -183,9 +183,9 @@ fn a_node_that_cannot_enforce_groups_gets_no_member() {
     cluster.ok("cluster modify -N mode=routed");
     // Only node2 lacks nft: its daemon starts in a mount namespace of its own.
     control(&cluster, "kill", "node2");
-    let start = cluster.devcluster_command(&["start", "node2"]);
-    let words = std::iter::once(start.get_program()).chain(start.get_args()).map(|it| it.to_str().unwrap());
-    on_node(&cluster, &format!("unshare --mount sh -ec '{BREAK_NFT}; {}'", Vec::from_iter(words).join(" ")));
+    let mut without_nft = entering(&cluster);
+    without_nft.args(["unshare", "--mount", "sh", "-ec", &format!("{BREAK_NFT}; exec \"$@\""), "sh"]);
+    run(wrapped(without_nft, &cluster.devcluster_command(&["start", "node2"]))).exits(0);
     cluster.ok("firewall add shut");
     let add = |name: &str, flags: &str| {
         cluster.gnt(&format!("instance add -t diskless -m 64M -o none {flags} {name}"))

@@ -117,6 +117,18 @@ fn reader(mut from: impl Read + Send + 'static) -> JoinHandle<String> {
     })
 }
 
+/// Makes a program such as `unshare` run another command, with that command's environment.
+pub(crate) fn wrapped(mut outer: Command, inner: &Command) -> Command {
+    outer.arg(inner.get_program()).args(inner.get_args());
+    for (name, value) in inner.get_envs() {
+        match value {
+            Some(value) => outer.env(name, value),
+            None => outer.env_remove(name),
+        };
+    }
+    outer
+}
+
 /// Starts a command with `input` on its stdin.
 pub(crate) fn start(mut command: Command, input: &str) -> Running {
     let parts = std::iter::once(command.get_program()).chain(command.get_args());
@@ -196,8 +208,7 @@ impl Cluster {
                 outer.arg("--map-root-user");
             }
             outer.args(namespaces).args(["sh", "-c", &setup, "sh"]);
-            outer.arg(command.get_program()).args(command.get_args());
-            outer
+            wrapped(outer, &command)
         })
     }
 

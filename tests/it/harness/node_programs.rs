@@ -9,7 +9,7 @@ use std::{
 };
 
 use crate::harness::{
-    cluster::{Cluster, run, start, wait_for},
+    cluster::{Cluster, run, start, wait_for, wrapped},
     python::tests_dir,
 };
 
@@ -23,8 +23,7 @@ pub(crate) fn start_node(cluster: &Cluster, node: u32, setup: &str) {
     let inner = cluster.devcluster_command(&["start", &format!("node{node}")]);
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", &format!("set -e; {setup}; exec \"$@\""), "sh"]);
-    command.arg(inner.get_program()).args(inner.get_args());
-    run(command).exits(0);
+    run(wrapped(command, &inner)).exits(0);
     is_online(cluster, node);
 }
 

@@ -79,9 +79,7 @@ impl Hosts {
     /// `gnt` on a host, as a client that knows the master by an address alone.
     #[track_caller]
     pub(super) fn gnt_through(&self, host: u32, address: &str, line: &str) -> Output {
-        let mut command = self.network.on_host(host, &remote_at(&self.cluster, address, "reader", line));
-        command.env_remove("MUSTER_SOCKET");
-        run(command)
+        run(self.network.on_host(host, &remote_at(&self.cluster, address, "reader", line)))
     }
 
     /// [`Hosts::gnt`] that is left running.

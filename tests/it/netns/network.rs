@@ -14,7 +14,7 @@ use rustix::{
     thread::{LinkNameSpaceType, move_into_link_name_space},
 };
 
-use crate::harness::cluster::run;
+use crate::harness::cluster::{run, wrapped};
 
 /// First three numbers of the hosts' addresses; no other cluster has them, since each has a network of its own.
 pub(super) const NET: &str = "10.64.0";
@@ -152,8 +152,7 @@ impl Network {
     pub(super) fn on_host(&self, host: u32, command: &Command) -> Command {
         let mut there = Command::new("nsenter");
         there.arg(format!("--net={}", self.path(host).display()));
-        there.arg(command.get_program()).args(command.get_args());
-        there
+        wrapped(there, command)
     }
 
     /// Runs a shell script on a host, and returns its output.

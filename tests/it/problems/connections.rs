@@ -4,7 +4,7 @@ use std::{fs, process::Command};
 
 use super::receivers::Receivers;
 use crate::harness::{
-    cluster::{Cluster, run},
+    cluster::{Cluster, run, wrapped},
     tools::not_run,
 };
 
@@ -13,8 +13,7 @@ fn restart_master(cluster: &Cluster, setup: &str) {
     cluster.devcluster(&["kill", "master"]).exits(0);
     let (inner, mut command) = (cluster.devcluster_command(&["start", "master"]), Command::new("unshare"));
     command.args(["--mount", "sh", "-c", &format!("set -e; {setup}; exec \"$@\""), "sh"]);
-    command.arg(inner.get_program()).args(inner.get_args());
-    run(command).exits(0);
+    run(wrapped(command, &inner)).exits(0);
     cluster.ok("node list --live");
 }
 

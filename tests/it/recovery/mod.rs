@@ -14,7 +14,7 @@ use std::{fs, path::PathBuf, process::Command};
 
 use crate::{
     harness::{
-        cluster::{Cluster, STATE_LIMIT, run, wait_for, wait_until},
+        cluster::{Cluster, STATE_LIMIT, run, wait_for, wait_until, wrapped},
         guests::{give_guest, in_sync},
     },
     sparse_disks::in_guest,
@@ -70,8 +70,8 @@ pub(crate) fn boot(cluster: &Cluster, node: u32) {
         "-ec",
         "mount --bind \"$0\" /proc/sys/kernel/random/boot_id; exec \"$@\"",
     ]);
-    command.arg(id).arg(start.get_program()).args(start.get_args());
-    run(command).exits(0);
+    command.arg(id);
+    run(wrapped(command, &start)).exits(0);
 }
 
 /// A hook script that waits until the test lets it pass.

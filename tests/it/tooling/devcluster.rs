@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::harness::{
-    cluster::{Cluster, devcluster_program, run, start, wait_for},
+    cluster::{Cluster, devcluster_program, run, start, wait_for, wrapped},
     dumps::dump_body,
     tools::lives,
 };
@@ -61,8 +61,7 @@ fn with_one_cpu_a_node_joins_only_when_the_previous_one_has_been_added() {
     let pin = |command: Command| {
         let mut pinned = Command::new("taskset");
         pinned.args(["--cpu-list", &rustix::thread::sched_getcpu().to_string()]);
-        pinned.arg(command.get_program()).args(command.get_args());
-        pinned
+        wrapped(pinned, &command)
     };
     let cluster = Cluster::made(&["--nodes", "4"], |_| {}, pin);
     let log = fs::read_to_string(cluster.dir().join("master/log")).unwrap();
