@@ -206,6 +206,15 @@ class Session:
         assert not any(text in output for text in ("Traceback", "Plugin error", "bug in the provider")), output
         return result.returncode == 0, output
 
+    def refusals(self, nics):
+        """Returns the refusals that the configuration can get, given the instance's NICs."""
+        described = [entry.get("ip") for entry in self.config["instance"]["nics"]]
+        if "pool" not in described:
+            return REFUSALS
+        # An unedited entry with "pool" keeps its NIC's address, which `adopt_devices` may have written into another entry.
+        taken = [nic["ip"] for nic in nics if "network" in nic and "ip" in nic and nic["ip"] in described]
+        return (*REFUSALS, *(f"cannot both have the address {address}" for address in taken))
+
     def round(self):
         earlier = copy.deepcopy(self.config)
         if self.chance(0.5):
@@ -217,7 +226,7 @@ class Session:
         is_planned, warnings = self.run_tofu("plan -out=plan")
         assert self.observe() == unplanned
         if not is_planned:
-            assert any(text in warnings for text in REFUSALS), warnings
+            assert any(text in warnings for text in self.refusals(unplanned["instance"]["nics"])), warnings
             self.outcomes["refused plans"] += 1
             self.config = earlier
             self.adopt_devices()
