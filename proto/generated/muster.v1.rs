@@ -5526,7 +5526,7 @@ pub struct FirewallState {
     /// Why the rules of that policy are not all in force.
     #[prost(string, optional, tag = "3")]
     pub error: ::core::option::Option<::prost::alloc::string::String>,
-    /// Why it cannot filter bridged NICs, or routed ones. It checks only once the cluster has a security group.
+    /// Why it cannot filter bridged NICs, or routed ones. Even the first report of a daemon says so.
     #[prost(string, optional, tag = "4")]
     pub lacks_bridged: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "5")]

@@ -4,11 +4,11 @@ use std::{
     fs,
     io::Write,
     os::unix::fs::PermissionsExt,
-    process::{Child, ExitStatus, Stdio},
+    process::{Child, Command, ExitStatus, Stdio},
 };
 
 use muster_proto::v1::{self, hook_service_client::HookServiceClient, run_hooks_event::Event};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 use crate::program::{Program, context, wait_for};
 
@@ -44,6 +44,23 @@ async fn state_and_socket_are_private_and_facts_are_not() {
         let is = fs::metadata(program.path(name)).unwrap().permissions().mode() & 0o777;
         assert_eq!(is, mode, "{name}: {is:o}");
     }
+}
+
+/// A node that was down when the first group was added is a candidate for placement before it has a policy.
+#[tokio::test]
+async fn the_first_report_says_that_the_node_cannot_enforce_security_groups() {
+    let mut program = Program::start().await;
+    if geteuid().is_root() {
+        program.kill();
+        let daemon = program.command(&[]);
+        let mut command = Command::new("setpriv");
+        command.args(["--bounding-set=-net_admin", "--inh-caps=-net_admin"]);
+        command.arg(daemon.get_program()).args(daemon.get_args());
+        program.spawn(command).await;
+        program.hello(context(), Vec::new()).await.unwrap();
+    }
+    let firewall = program.state().await.firewall.unwrap();
+    assert!(firewall.lacks_bridged.is_some() && firewall.lacks_routed.is_some(), "{firewall:?}");
 }
 
 #[tokio::test]

@@ -75,7 +75,12 @@ impl Program {
     }
 
     pub(crate) async fn begin_ungreeted(&mut self) {
-        self.child = Some(self.command(&[]).spawn().expect("the program starts"));
+        self.spawn(self.command(&[])).await;
+    }
+
+    /// Starts the daemon with a command of the caller's.
+    pub(crate) async fn spawn(&mut self, mut command: Command) {
+        self.child = Some(command.spawn().expect("the program starts"));
         wait_for(async || connect_unix(&self.socket()).await.ok()).await;
     }
 

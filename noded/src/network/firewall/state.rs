@@ -155,11 +155,12 @@ impl Firewall {
     }
 
     async fn probe(&mut self) {
-        let is_due = self.probed.is_none_or(|at| self.lacks != [None, None] && at.elapsed() >= PROBE_PERIOD);
-        if self.policy.current.is_in_use && is_due {
-            self.lacks = [tables::probe(Family::Bridge).await, tables::probe(Family::Inet).await];
-            self.probed = Some(Instant::now());
-        }
+        self.lacks = [tables::probe(Family::Bridge).await, tables::probe(Family::Inet).await];
+        self.probed = Some(Instant::now());
+    }
+
+    fn needs_probe(&self) -> bool {
+        self.lacks != [None, None] && self.probed.is_none_or(|at| at.elapsed() >= PROBE_PERIOD)
     }
 
     /// Restores the tables, and updates the shares.
@@ -309,7 +310,9 @@ pub(crate) async fn set_policy(digest: String, next: NodePolicy) -> Result<v1::F
     let next = firewall.policy.followed_by(digest, next, &firewall.ports);
     let previous = std::mem::replace(&mut firewall.policy, next);
     let was_lost = std::mem::take(&mut firewall.is_lost);
-    firewall.probe().await;
+    if firewall.policy.current.is_in_use && !previous.current.is_in_use {
+        firewall.probe().await;
+    }
     let mut result = firewall.enforce().await;
     if result.is_ok() {
         firewall.note(&result);
@@ -407,6 +410,7 @@ impl Adoption {
         let loaded = firewall.load().await;
         firewall.note(&loaded);
         firewall.find_bypassed(|_| false).await;
+        // Also without a policy: the master may place a member here before it has sent one.
         firewall.probe().await;
         firewall.publish();
     }
@@ -421,7 +425,9 @@ pub(crate) async fn watch(changes: Sender<()>) {
         if firewall.policy.current.is_in_use || firewall.error.is_some() {
             let checked = firewall.check().await;
             firewall.note(&checked);
-            firewall.probe().await;
+            if firewall.needs_probe() {
+                firewall.probe().await;
+            }
         }
         let state = firewall.publish();
         drop(firewall);
